@@ -178,5 +178,6 @@ func (s *Site) syncList() {
 				_ = g.Synced(at) // an error has ended the group
 			}
 		})
+		_ = l.Maintain() // likewise
 	})
 }

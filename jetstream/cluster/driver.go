@@ -21,6 +21,8 @@ const (
 	maxEvents = 64 << 10
 	// fullPause is how long a full disk is left alone.
 	fullPause = time.Second
+	// maintainInterval is how often the journal frees disk space.
+	maintainInterval = time.Second
 	// quickBytes is the size of a frame that is worked on where it comes in.
 	quickBytes = 64 << 10
 	// maxQuickWrites is how many batches whoever runs the groups writes, when none waits for the disk.
@@ -60,6 +62,7 @@ type driver struct {
 	writes  chan *quorum.Batch // has room for the one that there is at a time
 	stop    chan struct{}
 	workers group.Group
+	failing bool // the last call of maintainJournal did; owned by its goroutine
 
 	busy sync.Mutex // held by whoever runs the groups, and so owns all below
 
@@ -85,6 +88,16 @@ func newDriver(opt driverOptions) (*driver, error) {
 func (d *driver) start() {
 	d.workers.Go("groups", d.loop)
 	d.workers.Go("groups' journal", d.writeBatches)
+	d.workers.Go("groups' upkeep", func() { group.Every(maintainInterval, d.stop, d.maintainJournal) })
+}
+
+// maintainJournal frees the disk space of what the groups have cut from their logs.
+func (d *driver) maintainJournal() {
+	err := d.opt.journal.Maintain()
+	if err != nil && !d.failing && !errors.Is(err, store.ErrFull) { // writeBatch reports a full disk
+		d.opt.logf("JetStream cluster: free space in the journal: %v", err)
+	}
+	d.failing = err != nil
 }
 
 // close ends the groups on this server. What they have said is on disk.

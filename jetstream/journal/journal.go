@@ -156,9 +156,11 @@ func (j *Journal) Place() uint64 { return j.place }
 // Bytes returns how much the journal has stored.
 func (j *Journal) Bytes() uint64 { return j.store.State().Bytes }
 
-// Maintain returns the space of what was cut back to the disk, as Maintain of a
-// store.Stream does. Any goroutine.
-func (j *Journal) Maintain() (more bool, err error) { return j.store.Maintain(0) }
+// Maintain frees the disk space of what was cut, a part of it with each call. Any goroutine may call it.
+func (j *Journal) Maintain() error {
+	_, err := j.store.Maintain(0)
+	return err
+}
 
 // Close closes the journal. What Take has not returned is lost.
 func (j *Journal) Close() error { return j.store.Close() }

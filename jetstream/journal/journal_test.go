@@ -401,7 +401,7 @@ func crashOnce(seed uint64) error {
 			}
 			durable, place = under, j.Place()
 			if rng.IntN(8) == 0 {
-				_, err = j.Maintain()
+				err = j.Maintain()
 			}
 			if cerr := durable.check(j); cerr != nil && wreck == nil {
 				return fmt.Errorf("life %d: %w", life, cerr)

@@ -61,6 +61,14 @@ func (l *Log) Last() Mark {
 	return l.base
 }
 
+// Bytes returns about how much its entries take.
+func (l *Log) Bytes() (n int) {
+	for _, r := range l.records {
+		n += r.bytes
+	}
+	return n
+}
+
 // Term returns the term of the entry at an index, and whether it is known: that of
 // the base still is.
 func (l *Log) Term(index uint64) (uint64, bool) {

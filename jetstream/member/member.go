@@ -62,6 +62,10 @@ type Member struct {
 	failed atomic.Pointer[time.Time]
 	// answering is set while the copy answers direct gets, or leads.
 	answering atomic.Bool
+	// unsaved counts the bytes of entries and states since the copy was put on disk, and 1 at first.
+	unsaved atomic.Int64
+	// saved is the index up to which it is there.
+	saved atomic.Uint64
 	// fetched counts reads that other copies have answered since that was logged.
 	fetched atomic.Int64
 
@@ -100,6 +104,7 @@ type answer struct {
 func New(s *stream.Stream, opt Options) (*Member, error) {
 	m := &Member{Stream: s, opt: opt, answers: make(map[string]*answer)}
 	m.state.Store(&Leadership{Since: time.Now().UTC()})
+	m.unsaved.Store(1)
 	m.healFromOthers()
 	var err error
 	m.copy, err = s.Share(m.propose, func(err error) { m.opt.Groups.Enqueue(func() { m.closeFailed(err) }) })
@@ -271,30 +276,17 @@ func (m *Member) Compare() {
 	}
 }
 
-// Save puts the copy on disk, so that the log of the group can forget what is in it.
-func (m *Member) Save() error {
-	var mark stream.Mark
-	if err := m.Stream.Inspect(func() { mark = m.copy.Mark() }); err != nil {
-		return err
-	}
-	if err := m.copy.Save(&mark); err != nil {
-		return err
-	}
-	m.opt.Groups.Enqueue(func() {
-		if m.group != nil {
-			_ = m.group.Synced(mark.Index) // an error has ended the group
-		}
-	})
-	return nil
-}
-
 // propose has the group take what a turn has changed, unless the copy does not lead any more
 // and has not heard of that.
 func (m *Member) propose(entry func(index uint64) []byte) error {
 	err := quorum.ErrNotLeader
 	ended := m.opt.Groups.Call(func() {
 		if m.group != nil && m.term != 0 && m.term == m.lead {
-			err = m.group.Propose(entry)
+			err = m.group.Propose(func(index uint64) []byte {
+				text := entry(index)
+				m.unsaved.Add(int64(len(text)))
+				return text
+			})
 		}
 	})
 	return cmp.Or(ended, err)
@@ -338,6 +330,7 @@ const quickBytes = 16 << 10
 
 // Redo implements quorum.Machine.
 func (m *Member) Redo(index uint64, text []byte) error {
+	m.unsaved.Add(int64(len(text)))
 	m.runInTurn(len(text) <= quickBytes, func() error { return m.noteDifference(m.copy.Redo(index, text)) })
 	return m.err
 }
@@ -485,6 +478,7 @@ var errGone = errors.New("the state of the stream as of that change is not there
 // Install implements quorum.Machine.
 func (m *Member) Install(index uint64, part []byte, first bool) ([]byte, error) {
 	m.answering.Store(false)
+	m.unsaved.Add(int64(len(part)))
 	return m.askStream("install", index, part, func() ([]byte, error) { return m.copy.Install(index, part, first) })
 }
 

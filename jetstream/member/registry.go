@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/internal/group"
 	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
@@ -74,22 +73,6 @@ func (r *Registry) CountLed() (n int) {
 		}
 	}
 	return n
-}
-
-// saveInterval is how often copies are compared, and put on disk, so that the logs of their groups can
-// forget.
-const saveInterval = time.Minute
-
-// SaveAll puts all copies on disk at each interval until stop is closed.
-func (r *Registry) SaveAll(stop <-chan struct{}) {
-	group.Every(saveInterval, stop, func() {
-		for _, m := range r.All() {
-			m.Compare()
-			if err := m.Save(); err != nil {
-				m.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", m.Stream.Name, err)
-			}
-		}
-	})
 }
 
 // handOverPatience is how long a server that ends waits for others to lead its streams.

@@ -97,5 +97,11 @@ func (l *List) Sync() (applied uint64, err error) {
 	return applied, l.store.Sync()
 }
 
+// Maintain frees the disk space of what later changes have replaced. Any goroutine may call it.
+func (l *List) Maintain() error {
+	_, err := l.store.Maintain(0)
+	return err
+}
+
 // Close closes the list.
 func (l *List) Close() error { return l.store.Close() }

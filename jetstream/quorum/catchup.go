@@ -143,7 +143,7 @@ func (g *Group) sendState(p *peer, x *part, until int) {
 	if err != nil || len(data) > MaxPartBytes {
 		return
 	}
-	g.stateSentAt = g.host.ticks
+	g.stateSentAt, g.shownIndex = g.host.ticks, index
 	g.host.send(p, &part{
 		kind: partState, group: g.name, to: x.from, from: g.id, number: x.number,
 		at: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,

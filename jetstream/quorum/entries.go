@@ -278,11 +278,32 @@ func (g *Group) mustTellAgreed(m *pb.Message) bool {
 // Synced notes that the machine has everything up to an index on disk: the log may forget
 // it. A copy that lacks some of it then gets the machine's state instead.
 func (g *Group) Synced(index uint64) error {
-	index = min(index, g.applied)
+	index = min(index, g.applied, g.lastUnneeded())
 	if g.err != nil || index <= g.log.Base().Index || g.doubt != nil && g.doubt.waiting {
 		return g.err
 	}
 	g.saved.members = g.membersAt(index)
 	g.changes = slices.DeleteFunc(g.changes, func(c change) bool { return c.index <= index })
 	return g.log.Cut(index, appendSaved(nil, &g.saved))
+}
+
+// maxKeptBytes is up to which size a log is kept for copies that are behind.
+const maxKeptBytes = 512 << 20
+
+// lastUnneeded returns the last entry that no copy which can be reached still needs from this log. One that
+// is being given the state needs all that follows it: under load it would never finish otherwise.
+func (g *Group) lastUnneeded() uint64 {
+	index := g.applied
+	if g.err != nil || g.log.Bytes() > maxKeptBytes {
+		return index
+	}
+	if g.shownIndex > 0 && g.host.ticks-g.stateSentAt < 2*answerTicks {
+		index = g.shownIndex
+	}
+	for i := range g.members.list {
+		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.reaches(m) {
+			index = min(index, g.matchOf(m.ID))
+		}
+	}
+	return index
 }

@@ -53,7 +53,9 @@ type Group struct {
 	memberChange  uint64   // where one is that others may not know to be agreed on, 0 for none
 	successor     uint64   // that it hands over to
 	handOverTicks int      // ticks left for it
-	stateSentAt   int      // the tick when a copy has asked for state
+
+	stateSentAt int    // the tick when a copy was last sent a part of the state
+	shownIndex  uint64 // that this state is of
 
 	campaignTicks int    // ticks left in which to ask for votes soon
 	newcomer      Member // the last one heard of that is no member yet, as far as is known here

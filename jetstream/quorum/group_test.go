@@ -564,3 +564,30 @@ func FuzzSaved(f *testing.F) {
 		}
 	})
 }
+
+// A log is kept for a copy that can be reached and is behind, which saves sending it the whole state. It is not
+// kept for one whose server is gone.
+func TestLogIsKeptForCopiesThatAreBehind(t *testing.T) {
+	w := newCluster(t)
+	w.pass(t, "at rest", w.settled)
+	leader := w.leader(0)
+	g := leader.host.Group(groupName(0))
+	w.pass(t, "done with new copies", func() bool { return g.lastUnneeded() == g.last })
+	from := slices.Index(w.servers, leader)
+	slow := (from + 1) % 3
+	has := g.last
+	w.cut[from][slow] = true
+	for range 10 {
+		if err := w.propose(leader, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.exchange(t)
+	if err := g.Synced(g.applied); err != nil || g.applied != has+10 || g.log.Base().Index != has {
+		t.Fatalf("the log of %d entries begins behind %d, the copy has %d: %v", g.applied, g.log.Base().Index, has, err)
+	}
+	leader.host.NoteGone(w.servers[slow].name)
+	if err := g.Synced(g.applied); err != nil || g.log.Base().Index != g.applied {
+		t.Errorf("the log of %d entries begins behind %d: %v", g.applied, g.log.Base().Index, err)
+	}
+}

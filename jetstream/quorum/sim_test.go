@@ -487,7 +487,7 @@ func (w *world) step() error {
 	case k < 940:
 		err = w.sync(s)
 	case k < 941:
-		_, err = s.host.opt.Journal.Maintain()
+		err = s.host.opt.Journal.Maintain()
 	case k < 950:
 		for _, g := range slices.Clone(s.host.groups) {
 			g.Retry()

@@ -98,7 +98,10 @@ func (c *Copy) Save(m *Mark) error {
 	if err := c.stream.Messages.Sync(); err != nil {
 		return err
 	}
-	return c.stream.writeIDs(&m.ids)
+	if err := c.stream.writeIDs(&m.ids); !errors.Is(err, store.ErrTooLarge) {
+		return err
+	}
+	return nil // after a restart the ids are read from the messages
 }
 
 // Redo applies an entry of another leader.
