@@ -17,6 +17,14 @@ type Log interface {
 	Commit(last uint64, changed bool, notes []Note) (index uint64, agreed bool, err error)
 }
 
+// An entry has what one turn has changed, and has to fit into a record of the journal.
+const (
+	// TurnBytes is how much of what waits for a stream with copies one turn takes.
+	TurnBytes = 1 << 20
+	// MaxMessageBytes bounds a message of such a stream, and all messages of an atomic batch together.
+	MaxMessageBytes = 24 << 20
+)
+
 // ErrNotYet is the error of a turn that goes on until it can be proposed.
 var ErrNotYet = errors.New("the changes of this turn cannot be proposed yet")
 

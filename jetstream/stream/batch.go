@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/clock"
+	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -161,6 +162,9 @@ func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Err
 		return api.ErrAtomicPublishTooLargeBatch.With(limit), "large"
 	}
 	size := len(p.subject) + len(p.header) + len(p.payload)
+	if !eob && s.isShared() && b.bytes+size > entry.MaxMessageBytes {
+		return api.ErrAtomicPublishTooLargeBatch.With(len(b.msgs)), "large"
+	}
 	if !eob && s.batchBytes+size > s.Env.MaxBufferedBytes {
 		return api.ErrAtomicPublishTooManyInflight, "large"
 	}

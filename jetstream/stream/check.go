@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/subject"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/headers"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -27,7 +28,7 @@ type refusal struct {
 func (s *Stream) check(p *publication) *refusal {
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
-	if len(p.subject)+len(p.header)+len(p.payload) > store.MaxRecordBytes {
+	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > entry.MaxMessageBytes && s.isShared() {
 		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
 	}
 	if c.Sealed {

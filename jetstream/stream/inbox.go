@@ -3,6 +3,7 @@ package stream
 // Hot path.
 
 import (
+	"math"
 	"sync"
 
 	"github.com/midge-nats/midge/jetstream/consumer"
@@ -33,6 +34,9 @@ type item struct {
 	trace *trace.Recorder
 	event *trace.JetStreamEvent
 }
+
+// size returns how many bytes the item takes in the inbox's blocks.
+func (it *item) size() int { return len(it.subject) + len(it.reply) + len(it.header) + len(it.payload) }
 
 // itemKind is what handles an item.
 type itemKind uint8
@@ -86,7 +90,7 @@ func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
 // enqueue is push. With later, the caller sees to it that somebody looks: the
 // goroutine is woken only if more waits than a caller should work on.
 func (b *inbox) enqueue(it item, later bool) bool {
-	n := len(it.subject) + len(it.reply) + len(it.header) + len(it.payload)
+	n := it.size()
 	b.mu.Lock()
 	if b.closed || len(b.items)/limitOf[it.kind] >= b.maxItems || (b.bytes+n)/limitOf[it.kind] > b.maxBytes {
 		b.mu.Unlock()
@@ -154,10 +158,26 @@ type work struct {
 
 // takeAll returns everything that waits. The memory of the turn before is handed
 // back for reuse.
-func (b *inbox) takeAll(t work) work {
+func (b *inbox) takeAll(t work) work { return b.take(t, math.MaxInt) }
+
+// take is takeAll for the oldest items that fit into maxBytes, and at least one.
+func (b *inbox) take(t work, maxBytes int) work {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.takeLocked(t)
+	if b.bytes <= maxBytes || len(b.items) == 1 {
+		return b.takeLocked(t)
+	}
+	n, size := 1, b.items[0].size()
+	for ; size+b.items[n].size() <= maxBytes; n++ {
+		size += b.items[n].size()
+	}
+	clear(t.items)
+	b.keepLocked(t.chunks)
+	items := b.items[:n:n]
+	// The items that stay may share blocks with these, so none is used again.
+	b.items, b.chunks, b.bytes, b.woken = b.items[n:], nil, b.bytes-size, true
+	b.signal()
+	return work{items: items}
 }
 
 // takeFew returns take for whoever has added with later. It returns false, and nothing, if

@@ -86,6 +86,7 @@ func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
 	}
 	if s.Copied { // the log of the group has what is not synced here
 		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.Identity
+		opt.Drain = func() func() { return s.drain.Await(s.inbox.signal, s.done) }
 	}
 	st, err := file.Open(opt)
 	if err != nil {

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"errors"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/origin"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -48,6 +50,7 @@ type Stream struct {
 	stopping    atomic.Bool
 	originCount atomic.Int64
 	savedIDs    atomic.Uint64 // the last sequence whose message id was saved
+	drain       entry.Drain   // by which upkeep stops a leader for a moment
 	scrubbing   scrub         // owned by upkeep
 
 	busy sync.Mutex // held by whoever runs a turn, and so owns all below
@@ -95,12 +98,14 @@ func (s *Stream) loop() {
 	s.endTurn()
 	for s.awaitWork() {
 		s.runEvents()
-		if !s.isStuck() {
-			s.work = s.inbox.takeAll(s.freeWork())
-			s.turn()
-			s.deliver(deliveryBudget)
-			s.commitDeliveries()
+		if s.isStuck() {
+			s.waitForGroup()
+			continue
 		}
+		s.work = s.inbox.take(s.freeWork(), s.turnBytes())
+		s.turn()
+		s.deliver(deliveryBudget)
+		s.commitDeliveries()
 		s.endTurn()
 	}
 	s.work = s.inbox.takeAll(s.freeWork()) // what was pushed before the inbox closed
@@ -192,17 +197,41 @@ func (s *Stream) runLeftEvents() bool {
 	for _, do := range events {
 		do()
 	}
-	return ok && !s.must && !s.pause.Active() // else the turn before could not be proposed yet
+	return ok && !s.must && !s.pause.Active() && !s.drain.IsWanted() // else isStuck has to decide
 }
 
-// isStuck reports whether the turn before could not be proposed yet, or a copy waits for the state.
-// Nothing else is taken until then: so the inbox fills, and publishers hear of it.
+// isStuck reports whether a stream with copies must not begin a turn: the one before could not be proposed
+// yet, or something needs a moment in which all is agreed on. That is a copy that waits for the state,
+// the store's upkeep, or its next segment. Meanwhile the inbox fills, and publishers hear of it.
 func (s *Stream) isStuck() bool {
-	if s.events == nil || !s.must && !s.pause.Active() {
+	if s.events == nil {
 		return false
 	}
-	s.commitTurn()
-	return s.must || s.pause.Active()
+	draining := s.drain.IsWanted()
+	if s.must = s.must || draining && s.changed; s.must || s.pause.Active() {
+		s.commitTurn()
+	}
+	if draining && !s.isAhead() {
+		s.drain.NoteDone()
+	}
+	return s.must || draining || s.pause.Active() || s.agreed < s.index && s.Messages.(*file.Store).IsSegmentFull()
+}
+
+// waitForGroup frees busy for a stream that is stuck. Its timers and consumers wait too: the next event of
+// the group wakes it.
+func (s *Stream) waitForGroup() {
+	s.publisher.EndBatch()
+	s.armed = 0
+	s.timer.Reset(lazyCommit)
+	s.busy.Unlock()
+}
+
+// turnBytes returns how much of the inbox a turn takes, at least one item.
+func (s *Stream) turnBytes() int {
+	if s.events == nil {
+		return math.MaxInt
+	}
+	return entry.TurnBytes
 }
 
 // What a client's goroutine delivers at most of what it has brought.

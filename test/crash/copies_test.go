@@ -71,15 +71,23 @@ func (x *trio) connect(servers ...string) jetstream.JetStream {
 	return js
 }
 
+// create makes a stream, as soon as the servers can.
+func (x *trio) create(cfg jetstream.StreamConfig) (s jetstream.Stream) {
+	x.t.Helper()
+	harness.Until(x.t, "stream "+cfg.Name+" is made", func() bool {
+		ctx, cancel := context.WithTimeout(x.t.Context(), 2*time.Second)
+		defer cancel()
+		var err error
+		s, err = x.js.CreateStream(ctx, cfg)
+		return err == nil
+	})
+	return s
+}
+
 // begin makes the stream and publishes to it until stop is called, or the test ends.
 func (x *trio) begin() (stop func()) {
 	x.t.Helper()
-	harness.Until(x.t, "the stream is made", func() bool {
-		ctx, cancel := context.WithTimeout(x.t.Context(), 2*time.Second)
-		defer cancel()
-		_, err := x.js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
-		return err == nil
-	})
+	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
 	ctx, cancel := context.WithCancel(x.t.Context())
 	done := make(chan struct{})
 	go func() {

@@ -90,13 +90,20 @@ func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 	return b, nil
 }
 
-// endSegment seals the active segment or, while a part of it is not agreed on, lets it grow
-// up to twice its size.
+// IsSegmentFull reports whether the next batch would begin a new segment. That needs a moment in which
+// nothing is ahead, so a leader should wait for one.
+func (s *Store) IsSegmentFull() bool {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	return s.active != nil && s.active.end >= s.opt.SegmentBytes
+}
+
+// endSegment seals the active segment or, while a part of it is not agreed on, lets it grow.
 func (s *Store) endSegment() error {
 	if len(s.ahead) == 0 {
 		return s.seal()
 	}
-	if s.active.end >= 2*s.opt.SegmentBytes {
+	if s.active.end >= maxSegmentBytes {
 		return store.ErrAhead
 	}
 	return nil

@@ -38,6 +38,14 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 		s.mu.Unlock()
 	}
 	run, err := s.planMaintenance(budget)
+	if errors.Is(err, store.ErrAhead) && s.opt.Drain != nil {
+		resume := s.opt.Drain()
+		run, err = s.planMaintenance(budget)
+		resume()
+	}
+	if errors.Is(err, store.ErrAhead) {
+		return false, nil // the next call tries again
+	}
 	if err != nil || len(run) == 0 {
 		return false, err
 	}
@@ -58,17 +66,11 @@ type compactee struct {
 }
 
 // planMaintenance writes a checkpoint if it is due, or if there is something to
-// compact, and says what.
+// compact, and says what. It returns ErrAhead if that has to wait for the writer.
 func (s *Store) planMaintenance(budget int64) ([]compactee, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if s.closed || s.failed != nil || s.batch.dirty || len(s.ahead) > 0 || s.broken.Load() != nil || s.spoiled != nil {
-		return nil, nil
-	}
-	// The checkpoint has changes of consumers that are not committed yet, which does no harm
-	// unless they may be taken back. A stream of its own does not wait for a moment without
-	// any: busy consumers leave none.
-	if s.opt.Replicated && len(s.changed) > 0 {
+	if s.closed || s.failed != nil || s.broken.Load() != nil || s.spoiled != nil {
 		return nil, nil
 	}
 	s.mu.RLock()
@@ -81,6 +83,12 @@ func (s *Store) planMaintenance(budget int64) ([]compactee, error) {
 	s.mu.RUnlock()
 	if !due {
 		return nil, nil
+	}
+	// The checkpoint has changes of consumers that are not committed yet, which does no harm
+	// unless they may be taken back. A stream of its own does not wait for a moment without
+	// any: busy consumers leave none.
+	if s.batch.dirty || len(s.ahead) > 0 || s.opt.Replicated && len(s.changed) > 0 {
+		return nil, store.ErrAhead
 	}
 	if err := s.seal(); err != nil {
 		return nil, err

@@ -72,6 +72,10 @@ type Options struct {
 	// of them, and reports whether there was any to make. nil makes none. [J-70]
 	Relief func() bool
 
+	// Drain stops the writer of a Replicated store until resume is called, and returns when nothing is
+	// ahead or staged, or it has waited long enough. Without it Maintain does nothing for a busy leader.
+	Drain func() (resume func())
+
 	// Compress stores headers and payload in S2 where that saves space.
 	Compress bool
 	// Cipher encrypts what is written from now on with Key; what was written

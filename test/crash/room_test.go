@@ -1,0 +1,111 @@
+package crash_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// A stream that keeps 8 MB has publishers that never pause, some with large messages, and a consumer. It refuses
+// none of the messages, no copy fails, and each server frees the disk space of old messages and of its
+// journal while the load goes on.
+func TestBusyCopiesFreeDiskSpace(t *testing.T) {
+	const enough, most = 300 << 20, 150 << 20
+	x := startTrio(t, "always")
+	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, MaxBytes: 8 << 20})
+	x.whole()
+	c, err := s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "d"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	consuming, err := c.Consume(func(m jetstream.Msg) { _ = m.Ack() }, jetstream.PullMaxMessages(8)) // or it comes again
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer consuming.Stop()
+
+	var stored atomic.Int64
+	var publishers sync.WaitGroup
+	ctx, cancel := context.WithCancel(t.Context())
+	defer publishers.Wait()
+	defer cancel()
+	for i := range 40 {
+		publishers.Go(func() {
+			payload := make([]byte, []int{16 << 10, 900 << 10}[i%2])
+			for ctx.Err() == nil {
+				var refused *jetstream.APIError
+				if _, err := x.near[i%3].Publish(context.Background(), "s.x", payload); err == nil {
+					stored.Add(int64(len(payload)))
+				} else if errors.As(err, &refused) {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	harness.Within(t, 2*time.Minute, "300 MB are stored", func() bool { return stored.Load() > enough })
+	for i, dir := range x.dirs {
+		harness.Within(t, time.Minute, fmt.Sprintf("N%d uses less than 150 MB", i+1), func() bool { return countBytes(dir) < most })
+		if _, line, found := strings.Cut(x.servers[i].Log(), "cannot go on"); found {
+			t.Errorf("the copy of N%d cannot go on%.200s", i+1, line)
+		}
+	}
+}
+
+// countBytes returns the size of all files in a folder.
+func countBytes(dir string) (n int64) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return nil // files come and go
+		}
+		if info, err := d.Info(); err == nil {
+			n += info.Size()
+		}
+		return nil
+	})
+	return n
+}
+
+// An atomic batch is one entry of the stream's log, and an entry has a largest size. A batch above it is refused,
+// and the stream goes on.
+func TestBatchTooLargeForCopies(t *testing.T) {
+	x := startTrio(t, "2m")
+	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, AllowAtomicPublish: true})
+	x.whole()
+	publishBatch := func(id string, messages int) (answer string) {
+		for i := 1; i <= messages && answer == ""; i++ {
+			m := nats.NewMsg("s.x")
+			m.Data = make([]byte, 1000<<10)
+			m.Header.Set("Nats-Batch-Id", id)
+			m.Header.Set("Nats-Batch-Sequence", fmt.Sprint(i))
+			if i == messages {
+				m.Header.Set("Nats-Batch-Commit", "1")
+			}
+			reply, err := x.js.Conn().RequestMsg(m, patience)
+			if err != nil {
+				t.Fatalf("batch %s, message %d: %v", id, i, err)
+			}
+			answer = string(reply.Data)
+		}
+		return answer
+	}
+	if answer := publishBatch("large", 40); !strings.Contains(answer, "atomic publish batch is too large: 24") {
+		t.Errorf("a batch of 40 MB got %s", answer)
+	}
+	if answer := publishBatch("fits", 24); !strings.Contains(answer, `"seq":24`) {
+		t.Errorf("a batch of 24 MB got %s", answer)
+	}
+	x.whole()
+}
