@@ -30,7 +30,7 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 	}
 	var rec store.Record
 	var failed error
-	if err := s.RunThen(func() { failed = s.FindMessage(&q, &rec) }, nil); errors.Is(err, stream.ErrNotLeader) {
+	if err := s.Read(func() { failed = s.FindMessage(&q, &rec) }); errors.Is(err, stream.ErrNotLeader) {
 		return api.ErrClusterNotAvail
 	} else if errors.Is(err, stream.ErrStreamGone) {
 		return api.ErrStreamNotFound

@@ -36,11 +36,11 @@ var errStopped = errors.New("the groups of this server have ended")
 type driverOptions struct {
 	server  string
 	journal *journal.Journal
-	// boot, unsynced and canDoubt are those of quorum.Options.
-	boot     uint64
-	unsynced bool
-	canDoubt func() bool
-	join     func(group string) quorum.Machine
+	// boot, unsynced and allCurrent are those of quorum.Options.
+	boot       uint64
+	unsynced   bool
+	allCurrent func() bool
+	join       func(group string) quorum.Machine
 	// send sends a message to another server without waiting.
 	send func(server string, message []byte)
 	// tick is called with each tick on the groups' goroutine.
@@ -80,7 +80,7 @@ func newDriver(opt driverOptions) (*driver, error) {
 	}
 	var err error
 	d.host, err = quorum.Open(quorum.Options{
-		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, CanDoubt: opt.canDoubt,
+		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, AllCurrent: opt.allCurrent,
 	})
 	return d, err
 }

@@ -24,11 +24,15 @@ type Member struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Compares is set if its copies can be compared: versions before 70eb4b4 do not understand that.
 	Compares bool `json:"compares,omitempty"`
-	// Doubts is set if it understands servers that may have forgotten something: earlier versions do not.
-	Doubts bool `json:"doubts,omitempty"`
+	// Level is how much its groups understand.
+	Level int `json:"level,omitempty"`
 	// Place is what is to be known of it for placing streams.
 	Place Place `json:"place"`
 }
+
+// level is that of this version. From 1 on groups understand members that may have forgotten something when
+// they lost power, and leaders that ask whether they still lead.
+const level = 1
 
 // Place is what a server has for streams.
 type Place struct {

@@ -97,10 +97,9 @@ func (s *State) IsPresent(server string) bool {
 	return slices.ContainsFunc(s.Present, func(m Member) bool { return m.Server == server })
 }
 
-// CanDoubt reports whether all servers that are there understand those that may have forgotten something when
-// they lost power.
-func (s *State) CanDoubt() bool {
-	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(m Member) bool { return !m.Doubts })
+// allCurrent reports whether all servers that are there understand what the groups of this one send.
+func (s *State) allCurrent() bool {
+	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(m Member) bool { return m.Level < level })
 }
 
 // CanCompare reports whether all servers that are there understand when copies are compared.

@@ -117,7 +117,7 @@ const patience = 10
 func Open(opt Options) (*Site, error) {
 	s := &Site{
 		opt: opt, others: make(members), differs: make(map[string]bool), removed: make(map[string]bool),
-		self: Member{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Doubts: true},
+		self: Member{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Level: level},
 	}
 	s.countServers()
 	s.state.Store(&State{})
@@ -251,7 +251,8 @@ func (s *Site) openJournal() error {
 		}
 		s.journal = j
 		s.driver, err = newDriver(driverOptions{
-			server: s.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: s.opt.Unsynced, canDoubt: func() bool { return s.State().CanDoubt() }, join: s.joinGroup, send: s.opt.Send, tick: s.tick, after: s.publishState, logf: s.opt.Log.Warnf,
+			server: s.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: s.opt.Unsynced, allCurrent: func() bool { return s.State().allCurrent() },
+			join: s.joinGroup, send: s.opt.Send, tick: s.tick, after: s.publishState, logf: s.opt.Log.Warnf,
 		})
 		if err != nil {
 			return errors.Join(err, j.Close())

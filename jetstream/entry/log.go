@@ -15,6 +15,9 @@ type Log interface {
 	// is agreed on already; if not, the stream hears of it when it is. After ErrNotYet the turn
 	// goes on, and is committed with what comes.
 	Commit(last uint64, changed bool, notes []Note) (index uint64, agreed bool, err error)
+	// ConfirmLead asks whether this copy still leads, for a turn that has only read. It returns the number
+	// of the question, whose answer the stream hears later; 0 needs none.
+	ConfirmLead() (question uint64)
 }
 
 // An entry has what one turn has changed, and has to fit into a record of the journal.
@@ -40,11 +43,21 @@ func (l Local) Commit(last uint64, changed bool, _ []Note) (index uint64, agreed
 	return last, true, l.Messages.Commit(last)
 }
 
-// Group is the log of a stream with copies on other servers. Propose has the group take an
-// entry for the next index, as Propose of a quorum.Group does.
+// ConfirmLead implements Log.
+func (Local) ConfirmLead() uint64 { return 0 }
+
+// Proposer is the group of a stream's copies, as their leader uses it.
+type Proposer interface {
+	// Propose has the group take an entry for the next index, as that of a quorum.Group does.
+	Propose(next func(index uint64) []byte) error
+	// ConfirmLead is that of Log.
+	ConfirmLead() (question uint64)
+}
+
+// Group is the log of a stream with copies on other servers.
 type Group struct {
 	Messages *file.Store
-	Propose  func(next func(index uint64) []byte) error
+	Proposer
 }
 
 // Commit implements Log.

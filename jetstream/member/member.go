@@ -107,7 +107,7 @@ func New(s *stream.Stream, opt Options) (*Member, error) {
 	m.unsaved.Store(1)
 	m.healFromOthers()
 	var err error
-	m.copy, err = s.Share(m.propose, func(err error) { m.opt.Groups.Enqueue(func() { m.closeFailed(err) }) })
+	m.copy, err = s.Share(proposer{m}, func(err error) { m.opt.Groups.Enqueue(func() { m.closeFailed(err) }) })
 	return m, err
 }
 
@@ -276,22 +276,6 @@ func (m *Member) Compare() {
 	}
 }
 
-// propose has the group take what a turn has changed, unless the copy does not lead any more
-// and has not heard of that.
-func (m *Member) propose(entry func(index uint64) []byte) error {
-	err := quorum.ErrNotLeader
-	ended := m.opt.Groups.Call(func() {
-		if m.group != nil && m.term != 0 && m.term == m.lead {
-			err = m.group.Propose(func(index uint64) []byte {
-				text := entry(index)
-				m.unsaved.Add(int64(len(text)))
-				return text
-			})
-		}
-	})
-	return cmp.Or(ended, err)
-}
-
 // closeFailed closes the group on this server, because the copy cannot go on: Failed says so.
 func (m *Member) closeFailed(err error) {
 	if m.err == nil {
@@ -345,6 +329,14 @@ func (m *Member) Recall(_ uint64, text []byte) error {
 func (m *Member) Release(index uint64) error {
 	m.runInTurn(true, func() error { return m.copy.Release(index) })
 	return m.err
+}
+
+// Confirm implements quorum.Confirmer.
+func (m *Member) Confirm(question uint64) {
+	m.runInTurn(true, func() error {
+		m.copy.Confirm(question)
+		return nil
+	})
 }
 
 // MayForget implements quorum.Forgiver: with a sync_interval acknowledgements do not wait for the disk.

@@ -26,6 +26,7 @@
 // # What a group does by itself
 //
 //	entries.go  proposes, writes, applies; tells the machine what to do
+//	confirm.go  finds out whether its leader still leads, for what that only reads
 //	rest.go     has no clock while nobody uses it; elects anew when its leader's server is gone
 //	change.go   takes servers in and lets others go, one step after the other (Want)
 //	catchup.go  gives its state to copies that are too far behind for the log

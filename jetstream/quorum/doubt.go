@@ -109,7 +109,7 @@ func (h *Host) End() error {
 
 // isUnsynced reports whether entries of the group can be confirmed before they are synced.
 func (g *Group) isUnsynced(entries []*pb.Entry) bool {
-	if f, ok := g.machine.(Forgiver); !ok || !g.host.opt.Unsynced || !f.MayForget() || !g.host.opt.CanDoubt() {
+	if f, ok := g.machine.(Forgiver); !ok || !g.host.opt.Unsynced || !f.MayForget() || !g.host.opt.AllCurrent() {
 		return false
 	}
 	for _, e := range entries {

@@ -70,6 +70,7 @@ func (g *Group) work() {
 			return nil
 		})
 		g.noteLeader()
+		g.noteConfirmed(ready.ReadStates)
 		if n := len(ready.Entries); n > 0 {
 			g.last, g.idle = ready.Entries[n-1].GetIndex(), 0
 		}
@@ -105,6 +106,7 @@ func (g *Group) noteLeader() {
 	}
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.ahead, g.aheadBytes, g.successor, g.handOverTicks = false, leader, g.host.ticks, nil, 0, 0, 0
+		g.answered = g.asked
 		g.changeIndex = 0 // another leader may have replaced that entry
 		g.machine.Follow(leader)
 	}

@@ -210,6 +210,12 @@ var fromPeers = map[pb.MessageType]bool{
 	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
 }
 
+// isHeartbeat reports whether a message is a heartbeat or its answer. Their hint is the library's count of
+// questions whether the leader still leads, 0 if none is open.
+func isHeartbeat(kind pb.MessageType) bool {
+	return kind == pb.MsgHeartbeat || kind == pb.MsgHeartbeatResp
+}
+
 func appendMessage(b []byte, m *pb.Message) []byte {
 	u := binary.AppendUvarint
 	flags := byte(0)
@@ -219,8 +225,12 @@ func appendMessage(b []byte, m *pb.Message) []byte {
 	if string(m.GetContext()) == campaignTransfer {
 		flags |= flagTransfer
 	}
+	hint := m.GetRejectHint()
+	if isHeartbeat(m.GetType()) && len(m.GetContext()) == 8 {
+		hint = binary.LittleEndian.Uint64(m.GetContext())
+	}
 	b = append(b, byte(m.GetType()), flags)
-	for _, x := range [...]uint64{m.GetTerm(), m.GetLogTerm(), m.GetIndex(), m.GetCommit(), m.GetRejectHint(), uint64(len(m.GetEntries()))} {
+	for _, x := range [...]uint64{m.GetTerm(), m.GetLogTerm(), m.GetIndex(), m.GetCommit(), hint, uint64(len(m.GetEntries()))} {
 		b = u(b, x)
 	}
 	for _, e := range m.GetEntries() {
@@ -245,6 +255,9 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 	}
 	if flags&flagTransfer != 0 {
 		m.Context = []byte(campaignTransfer)
+	}
+	if isHeartbeat(kind) && hint > 0 {
+		m.Context, m.RejectHint = binary.LittleEndian.AppendUint64(nil, hint), nil
 	}
 	last := logTerm
 	for i := range n {

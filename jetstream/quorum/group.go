@@ -48,6 +48,8 @@ type Group struct {
 	last          uint64 // the last entry of the log
 	ahead         []int  // sizes of own entries that are not agreed on
 	aheadBytes    int
+	asked         uint64   // the last question whether it still leads
+	answered      uint64   // the last one that needs no more answers
 	wanted        []string // servers that shall have a copy
 	changeIndex   uint64   // where the last change of members is that it has proposed
 	memberChange  uint64   // where one is that others may not know to be agreed on, 0 for none

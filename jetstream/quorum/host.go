@@ -37,10 +37,11 @@ type Options struct {
 	// Boot is a number that changes when the machine starts and what was not synced is gone, 0 if that is
 	// not known.
 	Boot uint64
-	// Unsynced is set if entries may be confirmed before they are synced, in a journal that allows it,
-	// while CanDoubt reports that the other servers understand what follows from that (doubt.go).
+	// Unsynced is set if entries may be confirmed before they are synced, in a journal that allows it.
 	Unsynced bool
-	CanDoubt func() bool
+	// AllCurrent reports whether the other servers understand members in doubt (doubt.go) and a leader's
+	// questions (confirm.go). Those of earlier versions do not.
+	AllCurrent func() bool
 }
 
 // Host has all groups of a server. See the package comment for how it is driven.

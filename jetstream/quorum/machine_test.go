@@ -40,6 +40,7 @@ type machine struct {
 	now    amount // agreed on
 	onDisk amount // what a loss of power leaves
 	ahead  []amount
+	reads  []read
 	leads  bool
 	term   uint64 // in which it leads, or did
 	// forgetful does not take anything back: a planted defect.
@@ -151,8 +152,25 @@ func (m *machine) Lead(term uint64) {
 	}
 }
 
+// read is a read on a leader, which is answered when the question is confirmed.
+type read struct {
+	question uint64
+	has      uint64 // the last entry that the machine had then
+	acked    uint64 // the last entry that had been acknowledged then, by anybody
+}
+
+// Confirm implements Confirmer: the reads are answered, and must not miss what was acknowledged before them.
+func (m *machine) Confirm(question uint64) {
+	for ; len(m.reads) > 0 && m.reads[0].question <= question; m.reads = m.reads[1:] {
+		m.world.stats.reads++
+		if r := m.reads[0]; r.has < r.acked {
+			m.world.problem(fmt.Errorf("%s: answers a read as of entry %d, %d was acknowledged before", m.at, r.has, r.acked))
+		}
+	}
+}
+
 func (m *machine) Follow(string) {
-	m.leads = false
+	m.leads, m.reads = false, nil
 	m.world.stats.takenBack += len(m.ahead)
 	if m.forgetful && len(m.ahead) > 0 {
 		m.now.sum = m.ahead[len(m.ahead)-1].sum

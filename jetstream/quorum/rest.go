@@ -77,7 +77,7 @@ func (g *Group) endHandOver() {
 
 // mayRest reports whether all members that can be reached have everything.
 func (g *Group) mayRest() bool {
-	if !g.leads || g.idle < restTicks || len(g.ahead) > 0 || g.applied != g.last || g.members.isJoint() || g.handOverTicks != 0 {
+	if !g.leads || g.idle < restTicks || len(g.ahead) > 0 || g.answered < g.asked || g.applied != g.last || g.members.isJoint() || g.handOverTicks != 0 {
 		return false
 	}
 	equal, voters, living := true, 0, 0

@@ -52,6 +52,12 @@ type Resigner interface {
 	Stay()
 }
 
+// Confirmer is a machine that asks whether it still leads (ConfirmLead).
+type Confirmer interface {
+	// Confirm is called when it still led after it had asked a question, and those before.
+	Confirm(question uint64)
+}
+
 // Listener is a machine with a goroutine of its own, which has heard from its group.
 type Listener interface {
 	// Work does on this goroutine what there is to do, if that is little and no other goroutine does it already.

@@ -54,6 +54,7 @@ const (
 	cutsTooMuch         // the log is cut before the machines have it on disk
 	keepsNumber         // an empty disk does
 	votesInDoubt        // a server that has forgotten something votes as if it had not
+	readsUnasked        // a leader answers reads without asking whether it still leads
 )
 
 type world struct {
@@ -71,7 +72,7 @@ type world struct {
 	steps   int
 	log     []string
 	stats   struct {
-		acked, leaders, takenBack, installed, kills, powerCuts, blackouts, lostDisks, oldDisks, pauses, moves int
+		acked, reads, leaders, takenBack, installed, kills, powerCuts, blackouts, lostDisks, oldDisks, pauses, moves int
 	}
 }
 
@@ -155,7 +156,7 @@ func (w *world) start(n int) error {
 		return nil
 	}
 	s.host, err = Open(Options{
-		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, CanDoubt: func() bool { return true },
+		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, AllCurrent: func() bool { return true },
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
@@ -422,6 +423,25 @@ func (w *world) propose(s *server, i int) error {
 	})
 }
 
+// read has a server that takes itself for the leader read from its machine.
+func (w *world) read(s *server, i int) {
+	g, m := s.host.Group(groupName(i)), s.machines[i]
+	if g == nil {
+		return
+	}
+	question, err := g.ConfirmLead()
+	if err != nil {
+		return
+	}
+	r := read{question: question, has: m.now.applied}
+	for _, index := range m.truth.acked {
+		r.acked = max(r.acked, index)
+	}
+	if m.reads = append(m.reads, r); w.plant == readsUnasked {
+		m.Confirm(question)
+	}
+}
+
 // sync puts the machines on disk, and cuts the log.
 func (w *world) sync(s *server) error {
 	for i, m := range s.machines {
@@ -483,6 +503,9 @@ func (w *world) step() error {
 	case k < 930:
 		if !w.calm {
 			err = w.publish(s)
+		}
+		if !w.calm && k%8 == 0 {
+			w.read(s, k/8%simGroups)
 		}
 	case k < 940:
 		err = w.sync(s)
@@ -744,7 +767,7 @@ func runSeeds(t *testing.T, from, to uint64, forgets bool) {
 		a, b := &total.stats, &w.stats
 		a.acked, a.leaders, a.takenBack, a.installed = a.acked+b.acked, a.leaders+b.leaders, a.takenBack+b.takenBack, a.installed+b.installed
 		a.kills, a.powerCuts, a.blackouts, a.pauses = a.kills+b.kills, a.powerCuts+b.powerCuts, a.blackouts+b.blackouts, a.pauses+b.pauses
-		a.lostDisks, a.oldDisks, a.moves = a.lostDisks+b.lostDisks, a.oldDisks+b.oldDisks, a.moves+b.moves
+		a.lostDisks, a.oldDisks, a.moves, a.reads = a.lostDisks+b.lostDisks, a.oldDisks+b.oldDisks, a.moves+b.moves, a.reads+b.reads
 	}
 	t.Logf("seeds %d to %d: %+v", from, to-1, total.stats)
 }
@@ -761,6 +784,7 @@ func TestPlantedDefectsAreFound(t *testing.T) {
 	}{
 		{lyingDisk, "a disk that has not synced what it says"},
 		{keepsAhead, "a former leader that keeps what was not agreed on"},
+		{readsUnasked, "a former leader that answers reads"},
 		{cutsTooMuch, "a log that is cut before the machine is on disk"},
 		{keepsNumber, "a server that has lost its disk, and votes as who it was"},
 		{votesInDoubt, "a server that has lost power, and votes for whoever has more than is left to it"},

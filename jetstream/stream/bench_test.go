@@ -234,6 +234,9 @@ func (l aheadLog) Commit(index uint64, changed bool, notes []entry.Note) (uint64
 	return index, false, err
 }
 
+// ConfirmLead implements entry.Log: the test says who leads.
+func (aheadLog) ConfirmLead() uint64 { return 0 }
+
 // share gives the stream a second copy, with a disk of its own. From then on the one that
 // leads works ahead of what both have.
 func (b *bench) share(t *testing.T) {

@@ -33,11 +33,11 @@ type Copy struct {
 }
 
 // Share makes an open stream a copy of its group, which agrees on what the one that leads
-// changes. It follows until Lead is called. propose is Propose of the group. fail is called by a copy
+// changes. It follows until Lead is called. fail is called by a copy
 // that leads and cannot store what it has done: another one has to lead.
-func (s *Stream) Share(propose func(next func(index uint64) []byte) error, fail func(error)) (*Copy, error) {
+func (s *Stream) Share(group entry.Proposer, fail func(error)) (*Copy, error) {
 	err := s.stopLeading(s.commitChanges)
-	s.log, s.events, s.giveUp = entry.Group{Messages: s.Messages.(*file.Store), Propose: propose}, queue.New[func()](maxEvents), fail
+	s.log, s.events, s.giveUp = entry.Group{Messages: s.Messages.(*file.Store), Proposer: group}, queue.New[func()](maxEvents), fail
 	return &Copy{stream: s}, err
 }
 
@@ -172,6 +172,14 @@ func (c *Copy) AnswerDirect() error {
 	subs, err := s.Env.Host.AnswerDirect(s, s.Name)
 	s.subs = subs
 	return err
+}
+
+// Confirm is called when this copy still led after it had asked a question (entry.Log).
+func (c *Copy) Confirm(question uint64) {
+	if s := c.stream; s.isLeading() {
+		s.confirmed = question
+		s.finishWaiting()
+	}
 }
 
 // AwaitAgreed returns when all that can be read from the stream now is agreed on. It does not wait

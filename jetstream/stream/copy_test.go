@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -90,6 +91,24 @@ func (m machine) Install(index uint64, part []byte, first bool) ([]byte, error) 
 	return ask, err
 }
 
+// Propose implements entry.Proposer.
+func (m *member) Propose(entry func(index uint64) []byte) error {
+	if m.host == nil || m.host.Group(groupName) == nil {
+		return quorum.ErrNotLeader
+	}
+	return m.host.Group(groupName).Propose(entry)
+}
+
+// ConfirmLead implements entry.Proposer.
+func (m *member) ConfirmLead() uint64 {
+	if m.host != nil && m.host.Group(groupName) != nil {
+		if question, err := m.host.Group(groupName).ConfirmLead(); err == nil {
+			return question
+		}
+	}
+	return math.MaxUint64
+}
+
 // start starts a server on what is on its disk.
 func (m *member) start() error {
 	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3}
@@ -99,12 +118,7 @@ func (m *member) start() error {
 	m.bench = newBenchOn(m.all.t, m.disk, cfg)
 	m.bench.watch = m.hear
 	var err error
-	m.copy, err = m.bench.stream.Share(func(entry func(index uint64) []byte) error {
-		if m.host == nil || m.host.Group(groupName) == nil {
-			return quorum.ErrNotLeader
-		}
-		return m.host.Group(groupName).Propose(entry)
-	}, func(err error) { m.all.err = err })
+	m.copy, err = m.bench.stream.Share(m, func(err error) { m.all.err = err })
 	if err != nil {
 		return err
 	}
@@ -116,7 +130,7 @@ func (m *member) start() error {
 		return err
 	}
 	x := machine{m.copy, m}
-	m.host, err = quorum.Open(quorum.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) quorum.Machine { return x }})
+	m.host, err = quorum.Open(quorum.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) quorum.Machine { return x }, AllCurrent: func() bool { return true }})
 	if err != nil || len(m.host.Saved()) == 0 {
 		return err
 	}

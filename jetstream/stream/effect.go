@@ -53,9 +53,10 @@ type message struct{ to, reply, shown, header, payload []byte }
 
 // outcome is what a turn has to say when its index is agreed on.
 type outcome struct {
-	index uint64
-	last  uint64 // sequence
-	notes []entry.Note
+	index    uint64
+	question uint64 // that has to be confirmed too, 0 for none
+	last     uint64 // sequence
+	notes    []entry.Note
 	turnMemory
 	chunks [][]byte // of the inbox, which effects point to
 }
@@ -74,8 +75,11 @@ const (
 // finishEffects sends what the turn has caused, or keeps it until all that it rests on is
 // agreed on.
 func (s *Stream) finishEffects() {
-	if s.agreed < s.index {
-		s.waiting = append(s.waiting, outcome{index: s.index, last: s.last, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
+	if s.hasRead && s.isLeading() {
+		s.question = s.log.ConfirmLead()
+	}
+	if s.hasRead = false; s.agreed < s.index || s.confirmed < s.question || len(s.waiting) > 0 {
+		s.waiting = append(s.waiting, outcome{index: s.index, question: s.question, last: s.last, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
 		next := turnMemory{}
 		if n := len(s.spare); n > 0 {
 			next, s.spare = s.spare[n-1], s.spare[:n-1]
@@ -115,8 +119,19 @@ func (s *Stream) release(index uint64) error {
 func (s *Stream) noteAgreed(index uint64) {
 	s.agreed = index
 	s.agreedIndex.Store(index)
-	for len(s.waiting) > 0 && s.waiting[0].index <= index {
+	s.finishWaiting()
+	for _, c := range s.consumers {
+		s.Wake(c)
+	}
+}
+
+// finishWaiting sends what the oldest turns have to say, as far as they are agreed on and confirmed.
+func (s *Stream) finishWaiting() {
+	for len(s.waiting) > 0 {
 		o := &s.waiting[0]
+		if o.index > s.agreed || o.index == s.agreed && o.question > s.confirmed {
+			return
+		}
 		for i := range o.effects {
 			s.finishEffect(&o.effects[i], nil)
 		}
@@ -128,9 +143,6 @@ func (s *Stream) noteAgreed(index uint64) {
 			s.spare = append(s.spare, turnMemory{o.effects[:0], o.recs[:0]})
 		}
 		s.waiting = slices.Delete(s.waiting, 0, 1)
-	}
-	for _, c := range s.consumers {
-		s.Wake(c)
 	}
 }
 

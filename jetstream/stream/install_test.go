@@ -9,7 +9,6 @@ import (
 	"github.com/midge-nats/midge/internal/seedtest"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/layout"
-	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -33,7 +32,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.skipTo(5)
-			c, err := s.Share(func(func(uint64) []byte) error { return quorum.ErrNotLeader }, func(error) {})
+			c, err := s.Share(new(member), func(error) {})
 			if err == nil {
 				err = s.Messages.Sync()
 			}

@@ -37,6 +37,12 @@ type leading struct {
 	spare      []turnMemory // of turns that are
 	lastAgreed uint64       // the last sequence that is
 
+	// An answer that changes nothing is right only if this copy still leads. The next entry proves that,
+	// or else a question to the other copies.
+	hasRead   bool   // this turn has such an answer
+	question  uint64 // the last one since the last entry, 0 for none
+	confirmed uint64 // the last one that was answered
+
 	consumers map[string]*consumer.Consumer
 	byFilter  *sublist.Sublist[*consumer.Consumer] // who is interested in a subject
 	runnable  []*consumer.Consumer                 // may deliver more

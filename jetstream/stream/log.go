@@ -60,6 +60,9 @@ func (s *Stream) commitChanges() error {
 	if errors.Is(err, entry.ErrNotYet) {
 		return err
 	}
+	if index != s.index {
+		s.hasRead, s.question = false, 0
+	}
 	s.index, s.changed = index, false
 	if agreed {
 		s.agreed = s.index

@@ -151,6 +151,7 @@ func (s *Stream) finish(p *publication, e *effect, o trace.Outcome) {
 	if !s.Config().NoAck {
 		e.reply = p.reply
 	}
+	s.hasRead = s.hasRead || e.kind == effectRefused
 	if p.item != nil && p.item.trace != nil {
 		e.trace, e.event, e.outcome = p.item.trace, p.item.event, o
 		p.item = nil

@@ -349,10 +349,19 @@ func (s *Stream) countUsage() {
 // Call runs fn on the stream's goroutine and returns when what it changed is
 // durable. Errors: errStreamGone when the stream ends first; the commit's.
 func (s *Stream) Call(fn func()) error {
+	return s.Read(func() {
+		s.must = true
+		fn()
+	})
+}
+
+// Read runs fn on the goroutine of a stream that leads, and returns when it is sure that no other copy
+// had taken over by then: what fn has read was not out of date.
+func (s *Stream) Read(fn func()) error {
 	err := ErrNotLeader
 	if failed := s.RunThen(func() {
 		if s.isLeading() {
-			s.must, err = true, nil
+			s.hasRead, err = true, nil
 			fn()
 		}
 	}, nil); failed != nil {

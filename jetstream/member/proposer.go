@@ -1,0 +1,46 @@
+package member
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/midge-nats/midge/jetstream/quorum"
+)
+
+// proposer is the group as the stream's goroutine uses it.
+type proposer struct{ *Member }
+
+// Propose implements entry.Proposer.
+func (p proposer) Propose(entry func(index uint64) []byte) error {
+	return p.runAsLeader(func() error {
+		return p.group.Propose(func(index uint64) []byte {
+			text := entry(index)
+			p.unsaved.Add(int64(len(text)))
+			return text
+		})
+	})
+}
+
+// ConfirmLead implements entry.Proposer.
+func (p proposer) ConfirmLead() (question uint64) {
+	err := p.runAsLeader(func() (err error) {
+		question, err = p.group.ConfirmLead()
+		return err
+	})
+	if err != nil {
+		return math.MaxUint64 // is never confirmed: the stream is about to hear that it follows
+	}
+	return question
+}
+
+// runAsLeader runs f on the goroutine of the groups, unless the copy does not lead any more and has not
+// heard of that.
+func (p proposer) runAsLeader(f func() error) error {
+	err := quorum.ErrNotLeader
+	ended := p.opt.Groups.Call(func() {
+		if p.group != nil && p.term != 0 && p.term == p.lead {
+			err = f()
+		}
+	})
+	return cmp.Or(ended, err)
+}

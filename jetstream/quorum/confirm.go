@@ -1,0 +1,42 @@
+package quorum
+
+import (
+	"encoding/binary"
+
+	"go.etcd.io/raft/v3"
+)
+
+// A leader that was cut off, or stood still, learns only later that another one leads. What it reads from its
+// machine meanwhile may be out of date. An entry that is agreed on proves that it still led; where it has
+// nothing to propose it asks the others, with a round of heartbeats and without any disk (Raft's read index).
+
+// ConfirmLead asks the other members whether this one still leads, and returns the number of that question.
+// The machine, a Confirmer, hears of it when a majority agrees, and by Follow if none does. It returns 0 if
+// there are servers of an earlier version, which cannot be asked.
+func (g *Group) ConfirmLead() (question uint64, err error) {
+	if g.work(); !g.leads {
+		return 0, ErrNotLeader
+	}
+	if !g.host.opt.AllCurrent() {
+		return 0, nil
+	}
+	g.wake()
+	g.asked++
+	g.callLibrary(func() error {
+		g.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, g.asked))
+		return nil
+	})
+	g.scheduleWork()
+	return g.asked, g.err
+}
+
+// noteConfirmed passes on to the machine the last question that a majority has answered.
+func (g *Group) noteConfirmed(answers []raft.ReadState) {
+	if len(answers) == 0 || !g.leads {
+		return
+	}
+	g.answered = binary.LittleEndian.Uint64(answers[len(answers)-1].RequestCtx)
+	if c, ok := g.machine.(Confirmer); ok {
+		c.Confirm(g.answered)
+	}
+}
