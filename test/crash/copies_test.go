@@ -25,6 +25,7 @@ type trio struct {
 	routes  [3]*harness.Cable      // to each server
 	js      jetstream.JetStream    // of a client that goes wherever a server is
 	near    [3]jetstream.JetStream // of clients that stay with their server
+	streams []string               // that create has made
 
 	acks  []uint64 // sequences of the messages, by number; the publisher's until it has ended
 	acked atomic.Int64
@@ -81,6 +82,7 @@ func (x *trio) create(cfg jetstream.StreamConfig) (s jetstream.Stream) {
 		s, err = x.js.CreateStream(ctx, cfg)
 		return err == nil
 	})
+	x.streams = append(x.streams, cfg.Name)
 	return s
 }
 
@@ -132,21 +134,21 @@ func (x *trio) whole() {
 			}
 		}
 	}()
-	harness.Until(x.t, "all copies are there", func() bool {
-		ctx, cancel := context.WithTimeout(x.t.Context(), time.Second)
-		defer cancel()
-		s, err := x.js.Stream(ctx, "S")
-		if err != nil {
-			return false
-		}
-		current := 0
-		for _, r := range s.CachedInfo().Cluster.Replicas {
-			if r.Current {
-				current++
-			}
-		}
-		return current == 2 && len(s.CachedInfo().Cluster.Replicas) == 2
-	})
+	for _, name := range x.streams {
+		harness.Until(x.t, "all copies of "+name+" are there", func() bool { return x.isWhole(name) })
+	}
+}
+
+// isWhole reports whether a stream has a leader and two other copies that have everything.
+func (x *trio) isWhole(name string) bool {
+	ctx, cancel := context.WithTimeout(x.t.Context(), time.Second)
+	defer cancel()
+	s, err := x.js.Stream(ctx, name)
+	if err != nil {
+		return false
+	}
+	copies := s.CachedInfo().Cluster.Replicas
+	return len(copies) == 2 && copies[0].Current && copies[1].Current
 }
 
 // A stream with three copies goes on while its servers are killed, one after the other: what was

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -36,7 +37,7 @@ type call struct {
 type answer struct {
 	entry
 	refused bool // the write's expectation was wrong
-	unknown bool // the server was killed before it answered
+	unknown bool // no answer came
 }
 
 // bucket is a bucket as a client may believe it to be: one key after the other,
@@ -112,14 +113,30 @@ func TestLinearizable(t *testing.T) {
 		cancel()
 		wg.Wait()
 	}
-	result, info := porcupine.CheckOperationsVerbose(bucket.ToModel(), h.all, patience)
-	if t.Logf("%d operations in %d lives: %s", len(h.all), lives, result); result == porcupine.Illegal {
-		file := t.ArtifactDir() + "/history.html"
-		t.Errorf("no order explains the answers; see %s (%v)", file, porcupine.VisualizePath(bucket.ToModel(), info, file))
+	h.judge(t)
+}
+
+// useBucket has a client on each server use a bucket with three copies, whose leader answers all reads, until
+// judge is called.
+func (x *trio) useBucket(seed uint64) (judge func()) {
+	x.t.Helper()
+	x.create(jetstream.StreamConfig{Name: "KV_b", Subjects: []string{"$KV.b.>"}, Replicas: 3, MaxMsgsPerSubject: 3})
+	h := &history{began: time.Now()}
+	ctx, cancel := context.WithCancel(x.t.Context())
+	var clients sync.WaitGroup
+	stop := func() { cancel(); clients.Wait() }
+	x.t.Cleanup(stop)
+	for client, js := range x.near {
+		var kv jetstream.KeyValue
+		harness.Until(x.t, "each server knows the bucket", func() bool {
+			var err error
+			kv, err = js.KeyValue(ctx, "b")
+			return err == nil
+		})
+		rng := rand.New(rand.NewPCG(seed, uint64(100+client)))
+		clients.Go(func() { h.work(ctx, js, kv, client, rng) })
 	}
-	if !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(answer).refused }) {
-		t.Error("no write was refused: the clients did not meet")
-	}
+	return func() { stop(); h.judge(x.t) }
 }
 
 func dial(t *testing.T, srv harness.Server) *nats.Conn {
@@ -140,11 +157,37 @@ type history struct {
 	all []porcupine.Operation
 }
 
-// work uses the bucket until the server is gone.
+// judge looks for an order of all operations that explains their answers.
+func (h *history) judge(t *testing.T) {
+	t.Helper()
+	result, info := porcupine.CheckOperationsVerbose(bucket.ToModel(), h.all, time.Minute)
+	t.Logf("%d operations on the bucket: %s", len(h.all), result)
+	switch {
+	case result == porcupine.Unknown:
+		t.Error("the search for an order took too long")
+	case result == porcupine.Illegal:
+		file := t.ArtifactDir() + "/history.html"
+		t.Errorf("no order explains the answers; see %s (%v)", file, porcupine.VisualizePath(bucket.ToModel(), info, file))
+	case !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(answer).refused }):
+		t.Error("no write was refused: the clients did not meet")
+	}
+}
+
+const (
+	// keyAge is for how long the same three keys are used: the search takes longer the more there is of one.
+	keyAge = time.Second
+	// callPace is how long a client waits between two calls.
+	callPace = time.Millisecond
+)
+
+// work uses the bucket until ctx is over or the connection is closed for good.
 func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue, client int, rng *rand.Rand) {
 	seen := make(map[string]uint64)
+	pace := time.NewTicker(callPace)
+	defer pace.Stop()
 	for i := 0; ctx.Err() == nil && !js.Conn().IsClosed(); i++ {
-		c := call{key: string('a' + rune(rng.IntN(3)))}
+		<-pace.C
+		c := call{key: fmt.Sprintf("%c%d", 'a'+rng.IntN(3), time.Since(h.began)/keyAge)}
 		switch rng.IntN(6) {
 		case 0, 1:
 			c.write, c.value = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32())
@@ -154,12 +197,17 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 			c.write = rng.IntN(3) == 0
 		}
 		began := time.Since(h.began)
-		a := c.do(ctx, js, kv)
+		try, cancel := context.WithTimeout(ctx, 5*time.Second)
+		a := c.do(try, js, kv)
+		cancel()
+		ended := time.Since(h.began)
 		if a.unknown && !c.write {
-			return
+			continue
+		} else if a.unknown && !js.Conn().IsClosed() {
+			ended = math.MaxInt64 // it may still be done
 		}
 		h.mu.Lock()
-		h.all = append(h.all, porcupine.Operation{ClientId: client, Input: c, Call: int64(began), Output: a, Return: int64(time.Since(h.began))})
+		h.all = append(h.all, porcupine.Operation{ClientId: client, Input: c, Call: int64(began), Output: a, Return: int64(ended)})
 		h.mu.Unlock()
 		if a.revision > 0 {
 			seen[c.key] = a.revision

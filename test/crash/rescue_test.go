@@ -87,7 +87,8 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 			return err
 		}
 	}
-	harness.Until(t, "the streams are made", func() bool { return try(create("S", 3)) && try(create("EMPTY", 3)) })
+	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	x.create(jetstream.StreamConfig{Name: "EMPTY", Subjects: []string{"empty.>"}, Replicas: 3})
 	publish := func(n int) {
 		t.Helper()
 		for range n {

@@ -41,6 +41,19 @@ var troubles = []trouble{
 		x.progress("over the other links")
 		x.routes[i].Cut()
 	}},
+	{"has slow links", func(x *trio, i int, rng *rand.Rand) {
+		x.routes[i].Slow(time.Duration(10+rng.IntN(60)) * time.Millisecond)
+		x.progress("over slow links")
+		x.routes[i].Slow(0)
+	}},
+	{"is the first of a rolling restart", func(x *trio, first int, _ *rand.Rand) {
+		for n := range x.servers {
+			i := (first + n) % len(x.servers)
+			x.servers[i].Stop(x.t)
+			x.servers[i] = harness.StartBinary(x.t, x.configs[i])
+			x.whole()
+		}
+	}},
 	{"loses its links", func(x *trio, i int, _ *rand.Rand) { x.routes[i].Cut() }},
 	{"loses its disk", func(x *trio, i int, _ *rand.Rand) {
 		x.restart(i, func() { x.remove(i) })
@@ -68,30 +81,35 @@ var troubles = []trouble{
 }
 
 // Whatever happens to one server of three at a time, a stream with three copies takes messages, and
-// keeps what it has acknowledged. [JC-43] [JC-44] [JC-80]
+// keeps what it has acknowledged; and a bucket with three copies is linearizable for clients on all servers.
+// [JC-43] [JC-44] [JC-80] [JC-81]
 func TestCopiesOutliveTrouble(t *testing.T) {
 	from, _ := seedtest.Range(1)
 	for seed := from; seed < from+uint64(max(*kills/20, 1)); seed++ {
-		rng := rand.New(rand.NewPCG(seed, 2))
-		x := startTrio(t, []string{"always", "2m"}[seed%2])
-		stop := x.begin()
-		for _, n := range rng.Perm(len(troubles)) {
-			if seed%2 == 1 && troubles[n].what == oldCopy {
-				continue // nobody remembers what this one has not synced yet
-			}
-			x.progress("by all servers")
-			x.whole()
-			i := rng.IntN(len(x.servers))
-			t.Logf("MIDGE_CRASH_SEED=%d: after %d messages N%d %s", seed, x.acked.Load(), i+1, troubles[n].what)
-			troubles[n].make(x, i, rng)
-		}
-		x.whole()
-		stop()
-		x.audit()
-		for _, srv := range x.servers {
-			srv.Stop(t)
-		}
+		t.Run(fmt.Sprint("MIDGE_CRASH_SEED=", seed), func(t *testing.T) { makeTrouble(t, seed) })
 	}
+}
+
+// makeTrouble has each trouble happen once, in the order of a seed.
+func makeTrouble(t *testing.T, seed uint64) {
+	rng := rand.New(rand.NewPCG(seed, 2))
+	x := startTrio(t, []string{"always", "2m"}[seed%2])
+	stop := x.begin()
+	judgeBucket := x.useBucket(seed)
+	for _, n := range rng.Perm(len(troubles)) {
+		if seed%2 == 1 && troubles[n].what == oldCopy {
+			continue // nobody remembers what this one has not synced yet
+		}
+		x.progress("by all servers")
+		x.whole()
+		i := rng.IntN(len(x.servers))
+		t.Logf("after %d messages N%d %s", x.acked.Load(), i+1, troubles[n].what)
+		troubles[n].make(x, i, rng)
+	}
+	x.whole()
+	stop()
+	judgeBucket()
+	x.audit()
 }
 
 // restart kills a server, does something while it is away, and starts it again.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Cable is a way to a server that can be cut.
@@ -14,7 +15,8 @@ type Cable struct {
 
 	mu    sync.Mutex // guards the fields below
 	ends  []net.Conn
-	muted bool // what is sent gets nowhere, and nobody is told
+	muted bool          // what is sent gets nowhere, and nobody is told
+	delay time.Duration // of each piece that is sent
 }
 
 // NewCable lays a cable to an address, where nobody has to listen yet.
@@ -70,12 +72,22 @@ type lossy struct {
 
 func (l lossy) Write(b []byte) (int, error) {
 	l.cable.mu.Lock()
-	muted := l.cable.muted
+	muted, delay := l.cable.muted, l.cable.delay
 	l.cable.mu.Unlock()
 	if muted {
 		return len(b), nil
 	}
+	if delay > 0 {
+		<-time.After(delay)
+	}
 	return l.to.Write(b)
+}
+
+// Slow holds back each piece of up to 32 KB that is sent from now on, and all behind it. 0 ends that.
+func (c *Cable) Slow(delay time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.delay = delay
 }
 
 // Mute loses from now on what is sent, while both ends believe in the connection.
