@@ -85,7 +85,13 @@ func (w *world) logf(format string, args ...any) {
 
 func (w *world) problem(err error) { w.errs = append(w.errs, err) }
 
-func groupName(i int) string { return fmt.Sprint("group-", i) }
+// groupName returns the name of a group. Each step asks for those of the simulation.
+func groupName(i int) string {
+	if i < simGroups {
+		return [simGroups]string{"group-0", "group-1"}[i]
+	}
+	return fmt.Sprint("group-", i)
+}
 
 // wire is a server's transport.
 type wire struct {
@@ -337,8 +343,8 @@ func (w *world) restore(s *server) error {
 		return err
 	}
 	for _, o := range w.servers {
-		if o == s {
-			continue
+		if o == s || !slices.ContainsFunc(w.wants[:], func(want []string) bool { return slices.Contains(want, o.name) }) {
+			continue // it has no vote
 		}
 		other, err := w.marks(o.disk.Crash(w.rng))
 		if err != nil {
