@@ -48,6 +48,11 @@ func (r *request) isOurs() (bool, *api.Error) {
 			return r.isOursInstead(st, l.Members[0])
 		}
 		s := r.tenant.stream(name)
+		if m := sh.copies.OfStream(s); l == nil && m != nil && !m.Leadership().Leads { // this server lacks the list for a moment
+			if s = nil; m.Leadership().Leader != "" {
+				return false, nil
+			}
+		}
 		if s != nil && (l == nil || l.Settings != nil || l.ID != identity(s)) || r.tenant.offlineReason(name) != "" {
 			return true, nil
 		}

@@ -37,6 +37,23 @@ func (x *trio) expect(success bool, input string, args, words []string) {
 	}
 }
 
+// expectOnlyLeaderAnswers asks about stream S on each server. While it has a leader no other copy may answer,
+// also not one whose server is about to get the list of streams anew: it may lack messages. [JC-21]
+func (x *trio) expectOnlyLeaderAnswers() {
+	x.t.Helper()
+	for i, js := range x.near {
+		ctx, cancel := context.WithTimeout(x.t.Context(), 100*time.Millisecond)
+		s, err := js.Stream(ctx, "S")
+		cancel()
+		if err != nil {
+			continue
+		}
+		if c := s.CachedInfo().Cluster; c.Leader != "" && c.LeaderSince == nil {
+			x.t.Fatalf("on N%d a copy answers that follows %s", i+1, c.Leader)
+		}
+	}
+}
+
 // complete reports whether each server belongs to so many groups, which have three members each.
 func (x *trio) complete(groups int) bool {
 	for _, s := range x.servers {
@@ -127,11 +144,12 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	for i := 1; i < 3; i++ {
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
-	publish(20)
-	x.whole()
-	publish(5)
+	harness.Until(t, "three servers have everything again", func() bool {
+		x.expectOnlyLeaderAnswers()
+		return x.complete(3)
+	})
+	publish(25)
 	x.audit()
-	harness.Until(t, "three servers have everything again", func() bool { return x.complete(3) })
 	for i := 1; i < 3; i++ {
 		for _, kept := range []string{"jetstream/$G/S.aside-*", "jetstream/$G/EMPTY.aside-*", "cluster/list-*.old-1"} {
 			if found, err := filepath.Glob(filepath.Join(x.dirs[i], kept)); err != nil || len(found) != 1 {
