@@ -47,7 +47,7 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 	}, func() {
 		r.tenant.addCluster(s, a.ConsumerInfo)
 		r.respond(a, err)
-	}) // whoever asked hears of the consumer before it hears from it
+	}) // the reply must precede the first delivery
 	if failed != nil {
 		if made != nil { // its state is not on disk
 			failed = errors.Join(failed, s.Call(func() { s.RemoveConsumer(made, true) }))
@@ -70,7 +70,7 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	}
 	cfg.Stamp()
 	if cfg.Sourcing && cfg.Durable != "" {
-		cfg.InactiveThreshold = 0 // it stays for as long as its copy is away
+		cfg.InactiveThreshold = 0 // it must outlast any absence of the mirror or source
 	}
 	if feeding != nil {
 		return resumeFeed(s, feeding, cfg)
@@ -113,7 +113,7 @@ func (t *tenant) MaxAckPending() int {
 	return server
 }
 
-// changeConsumer returns a create call for a consumer that exists.
+// changeConsumer handles a create call for a consumer that already exists.
 // [jetstream-consumers.md 4]
 func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	next := q.Config
@@ -131,7 +131,7 @@ func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall)
 	return c.Info(), nil
 }
 
-// admitConsumer asks whether the stream may have one more consumer. [J-50]
+// admitConsumer returns an error if the stream may not have this consumer. [J-50]
 func (t *tenant) admitConsumer(s *stream.Stream, cfg *api.ConsumerConfig, account int) *api.Error {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
@@ -289,8 +289,7 @@ func unpinConsumer(r *request, _ *api.SuccessResponse) *api.Error {
 	})
 }
 
-// resetConsumer answers CONSUMER.RESET; of a consumer that does not exist
-// nobody answers.
+// resetConsumer answers CONSUMER.RESET. If the consumer does not exist, there is no reply.
 func resetConsumer(r *request, a *api.ConsumerResetResponse) *api.Error {
 	var q api.ResetRequest
 	if !api.Empty(r.payload) {

@@ -36,7 +36,7 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 		return api.ErrStreamNotFound
 	}
 	if errors.Is(failed, store.ErrLost) {
-		return api.ErrStreamGeneralError.With(failed) // it was there: nobody should take it for deleted [J-66]
+		return api.ErrStreamGeneralError.With(failed) // damaged must not look like deleted [J-66]
 	}
 	if failed != nil {
 		return api.ErrNoMessageFound

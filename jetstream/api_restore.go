@@ -41,7 +41,7 @@ func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
 		return api.ErrStreamNameExistRestoreFailed
 	}
 	copies := q.Config.Replicas
-	q.Config.Replicas = 1 // until it is there
+	q.Config.Replicas = 1 // until the restore is complete
 	sealed := q.Config.Sealed
 	if err := q.Config.Prepare(t.env(), false); err != nil {
 		return err
@@ -71,9 +71,9 @@ type restore struct {
 	engine   *Engine
 	tenant   *tenant
 	config   *api.StreamConfig
-	copies   int // that it shall have
+	copies   int // replicas to scale to afterwards
 	receiver *backup.Receiver
-	client   []byte // all about it, as JSON
+	client   []byte // the client's info, as JSON
 	start    time.Time
 }
 
@@ -96,8 +96,8 @@ func (rs *restore) run() {
 	p.EndBatch()
 }
 
-// build makes and describes the stream, or leaves nothing behind. Other streams of the account
-// can be made and changed meanwhile: it takes as long as the client likes.
+// build creates the stream and fills in info, or leaves nothing behind. The client sets the pace,
+// so the account's other streams can be created and changed meanwhile.
 func (rs *restore) build(info *api.StreamInfo) error {
 	t, name := rs.tenant, rs.config.Name
 	if !t.reserveName(name) {
@@ -159,7 +159,7 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	return nil
 }
 
-// admit reports whether the account may still have the stream. t.change is held.
+// admit returns an error if the account may no longer have the stream. t.change is held.
 func (rs *restore) admit() error {
 	select {
 	case <-rs.tenant.quit:
@@ -187,7 +187,7 @@ func (t *tenant) reserveName(name string) bool {
 	return true
 }
 
-// undo removes what was made.
+// undo removes a partly restored stream.
 func (rs *restore) undo(s *stream.Stream) error {
 	s.ReturnQuota()
 	for _, c := range s.SortedConsumers() {

@@ -51,7 +51,7 @@ func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
 	return nil
 }
 
-// archived returns a consumer as it is now, on the stream's goroutine.
+// archived returns a snapshot of a consumer. Call it on the stream's goroutine.
 func archived(c *consumer.Consumer) backup.Consumer {
 	m, st := c.Meta(), c.State().Clone()
 	return backup.Consumer{Name: m.Name, Created: m.Created, Start: m.Start, Resume: m.Resume, Config: m.Config, State: &st}
@@ -65,10 +65,10 @@ type snapshot struct {
 	sender   *backup.Sender
 	verify   bool // read all messages before any is sent
 	start    time.Time
-	client   []byte // all about it, as JSON
+	client   []byte // the client's info, as JSON
 }
 
-// run sends the archive and publishes how that ended.
+// run sends the archive and publishes the completion advisory.
 func (sn *snapshot) run() {
 	s, acc := sn.stream, sn.stream.Env.Account
 	p := s.Env.Broker.NewPublisher(core.KindJetStream)

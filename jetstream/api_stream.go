@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// env returns what the rules for streams need to know.
+// env returns the context in which stream configurations are validated.
 func (t *tenant) env() *api.StreamEnv {
 	limit := t.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
@@ -79,11 +79,11 @@ func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	if r.engine.shared.Load() != nil {
 		a.Cluster = t.clusterInfo(old)
 	}
-	old.DescribeOrigins(&a.StreamInfo) // clients look there for what they have asked for
+	old.DescribeOrigins(&a.StreamInfo) // clients check their request against it
 	return old.Describe(&a.StreamInfo, nil, nil)
 }
 
-// admitStream asks whether the account and the server have room for one more.
+// admitStream returns an error if the account or the server has no room for another stream.
 func (t *tenant) admitStream(c *api.StreamConfig) *api.Error {
 	l, streams, err := t.tier(c.Replicas)
 	if err != nil {
@@ -103,8 +103,8 @@ func (t *tenant) admitStream(c *api.StreamConfig) *api.Error {
 	return t.admitBytes(c, &api.StreamConfig{})
 }
 
-// admitBytes asks whether what a stream reserves may be changed. For the account every copy counts,
-// but not where it has limits for streams with so many copies. [JC-60] [JC-65]
+// admitBytes returns an error if a stream's reservation may not change from old to c. Each replica
+// counts against the account, unless its limits are tiered. [JC-60] [JC-65]
 func (t *tenant) admitBytes(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := t.accounting()
@@ -138,7 +138,7 @@ func (t *tenant) admitBytes(c, old *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// overlaps reports whether another stream captures what c would.
+// overlaps reports whether another stream's subjects overlap those of c.
 func (t *tenant) overlaps(c *api.StreamConfig) (yes bool) {
 	t.eachConfig(func(other *api.StreamConfig) bool {
 		yes = other.Name != c.Name && other.Overlap(c)
@@ -147,8 +147,8 @@ func (t *tenant) overlaps(c *api.StreamConfig) (yes bool) {
 	return yes
 }
 
-// addStream makes a new stream: first what survives, then what serves. servers are those that are
-// to have a copy, where they share their streams. [J-63]
+// addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that
+// get a copy. [J-63]
 func (t *tenant) addStream(c *api.StreamConfig, servers []string) (*stream.Stream, *api.Error) {
 	if t.overlaps(c) {
 		return nil, api.ErrStreamSubjectOverlap
@@ -182,8 +182,8 @@ func (t *tenant) addStream(c *api.StreamConfig, servers []string) (*stream.Strea
 	return s, nil
 }
 
-// updateStream answers STREAM.UPDATE. That it names one stream is checked last, as
-// by the reference. [J-12]
+// updateStream answers STREAM.UPDATE. Like the reference, it checks last that the names in the
+// subject and the body match. [J-12]
 func updateStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	var q api.StreamRequest
 	if err := r.decode(&q); err != nil {
@@ -242,7 +242,7 @@ func (t *tenant) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Err
 		return err
 	}
 	err := s.ForgetOrigins(next)
-	if err == nil && t.member(s) == nil { // else all copies save what they agree on
+	if err == nil && t.member(s) == nil { // replicas save it once it is agreed on
 		err = s.Save(next)
 	}
 	if err != nil {
@@ -311,7 +311,7 @@ func (t *tenant) removeStream(s *stream.Stream) error {
 		s.StopOrigins()
 		s.StopServing()
 		if err := s.Call(s.DeleteConsumers); errors.Is(err, stream.ErrStreamGone) {
-			return err // else it is the disk, which has nothing to keep
+			return err // disk errors do not matter: the files are removed anyway
 		}
 	}
 	t.leaveGroup(s, true)

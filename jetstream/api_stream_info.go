@@ -29,7 +29,7 @@ func streamNames(r *request, a *api.StreamNamesResponse) *api.Error {
 		return err
 	}
 	from, to := a.Cut(len(all), offset, api.NamesPage)
-	if from < to { // none are null [J-6]
+	if from < to { // an empty page is null [J-6]
 		a.Streams = all[from:to]
 	}
 	return nil

@@ -12,15 +12,15 @@ import (
 // busiestConsumers is how many consumers are shown of each of the busiest streams.
 const busiestConsumers = 3
 
-// backlog is what the consumers of a stream still have to do.
+// backlog is the outstanding work of a stream's consumers.
 type backlog struct {
 	tenant  *tenant
 	stream  *stream.Stream
 	waiting uint64 // messages to deliver or to acknowledge
 }
 
-// addBusiest adds the streams to a page whose consumers have most to do. Of the others nothing is
-// described: there may be thousands, and somebody who watches asks every few seconds.
+// addBusiest adds the streams with the largest backlogs to a page. The others are left out: there
+// may be thousands, and the page is polled every few seconds.
 func addBusiest(p *api.Jsz, tenants []*tenant, most int) {
 	var all []backlog
 	for _, t := range tenants {

@@ -1,12 +1,12 @@
-// Package jetstream stores messages and serves them: streams, consumers and the
-// $JS.API that manages them. Key-value and object stores are client conventions
-// on top of it. It is a part of the server, and its names may change: programs embed package server.
+// Package jetstream stores and serves messages: streams, consumers and the $JS.API that manages
+// them. Key-value and object stores are client conventions on top of it. It is a part of the server,
+// and its names may change: programs embed package server.
 //
 // # Who does what
 //
-// The Engine is one server's JetStream. It knows the accounts that may store, serves the
-// API, and decides who answers. Each such account has a tenant in it, which makes,
-// changes and removes its streams. A stream works by itself, see package stream.
+// The Engine is one server's JetStream. It serves the API and decides which server answers a call.
+// Each account with JetStream enabled has a tenant, which creates, updates and deletes its streams.
+// Each stream runs independently; see package stream.
 //
 // # Lock order
 //

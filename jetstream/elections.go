@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// stepDown answers a call that has another server lead a stream or a consumer, which are led
-// together: with one copy nothing happens. [JC-40] [JC-42]
+// stepDown answers the LEADER.STEPDOWN calls. A stream and its consumers always share a leader;
+// with one replica nothing happens. [JC-40] [JC-42]
 func stepDown(r *request, a *api.SuccessResponse) *api.Error {
 	if r.engine.shared.Load() == nil {
 		return api.ErrClusterRequired
@@ -33,7 +33,7 @@ func stepDown(r *request, a *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// handOverTo has another server lead a stream: one that the request allows. [JC-41]
+// handOverTo transfers a stream's leadership to a server that the request allows. [JC-41]
 func (sh *sharing) handOverTo(m *member.Member, q *api.StepDownRequest) *api.Error {
 	st := sh.site.State()
 	if err := st.CheckPreferred(sh.engine.opts.ServerName, q.Placement.Preferred); err != nil {

@@ -42,10 +42,10 @@ type Engine struct {
 	// Calls of the API, over all accounts.
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches
-	questions           atomic.Int64 // calls that change nothing and wait, or are worked on
+	questions           atomic.Int64 // read-only calls that are queued or running
 
 	reserve *reserve.Reserve
-	folders sync.Map // folder names of accounts in lower case, and which account has come first
+	folders sync.Map // lower-case folder name to the account that claimed it first
 
 	shared  atomic.Pointer[sharing] // nil for a server that shares streams with no other; set by Start
 	standby *standby.Standby
@@ -62,7 +62,7 @@ type Engine struct {
 	workers group.Group
 }
 
-// handled is a subscription of this server's own, and whose it is.
+// handled is an internal subscription and its account.
 type handled struct {
 	account *core.Account
 	sub     *core.Subscription
@@ -71,7 +71,7 @@ type handled struct {
 // apiWorkers is how many API calls are worked on at once: they wait for disks.
 const apiWorkers = 16
 
-// readers answer direct gets.
+// readers is the number of goroutines that answer direct gets.
 const readers = 4
 
 // readQueue is how many direct gets may wait.
@@ -94,7 +94,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	return e
 }
 
-// newStandby returns what decides whether this server serves streams.
+// newStandby creates the Standby, which decides whether this server serves streams.
 func (e *Engine) newStandby() *standby.Standby {
 	o := &e.opts
 	opt := standby.Options{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
@@ -108,17 +108,16 @@ func (e *Engine) newStandby() *standby.Standby {
 	return standby.New(opt)
 }
 
-// Standby returns what decides whether this server serves streams.
+// Standby returns the component that decides whether this server serves streams.
 func (e *Engine) Standby() *standby.Standby { return e.standby }
 
-// TakeOver takes over what a nats-server has stored in the engine's folder, before
-// Start. It reports whether the engine is to start: not if it was stopped meanwhile.
+// TakeOver imports what a nats-server has stored in the engine's folder. Call it before Start. It
+// returns false if stop was closed meanwhile.
 func (e *Engine) TakeOver(stop <-chan struct{}) bool {
 	return e.takeover.Run(stop, e.standby.Replaced())
 }
 
-// TakingOver returns how far the server is with streams of a nats-server, "" if it takes
-// none over.
+// TakingOver returns the progress of TakeOver, "" if none is running.
 func (e *Engine) TakingOver() string { return e.takeover.Progress() }
 
 // Start opens the folder of streams, recovers those of the accounts that have
@@ -135,7 +134,7 @@ func (e *Engine) Start() error {
 	}
 	unlock, err := e.opts.FS.Lock(e.opts.Dir)
 	if err != nil {
-		if errors.Is(err, fs.ErrPermission) { // as in a container, on a volume of root's
+		if errors.Is(err, fs.ErrPermission) { // typically a root-owned volume in a container
 			err = fmt.Errorf("%w: midge's user has to be allowed to write there", err)
 		}
 		return fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err)
@@ -222,8 +221,8 @@ func (e *Engine) tenantListLocked() []*tenant {
 	return slices.Collect(maps.Values(e.tenants))
 }
 
-// Enable lets an account store, or changes what it may: all its streams together, or
-// if there are tiers those of each.
+// Enable enables JetStream for an account or changes its limits. If there are tiers, they replace
+// limits.
 func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers) error {
 	e.mu.Lock()
 	t := e.tenants[acc.Name()]
@@ -231,7 +230,7 @@ func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers
 	if fresh {
 		t = newTenant(e, acc)
 		e.tenants[acc.Name()] = t
-		if started { // nobody makes a stream before what is on disk was looked at
+		if started { // no stream is created before recovery is done
 			t.change.Lock()
 		}
 	}
@@ -245,7 +244,7 @@ func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers
 	return nil
 }
 
-// EnableAll lets the accounts store that another engine has, which this one takes the place of.
+// EnableAll enables the accounts of the engine that this one replaces.
 func (e *Engine) EnableAll(old *Engine) {
 	for _, t := range old.tenantList() {
 		t.mu.RLock()
@@ -266,7 +265,7 @@ func (e *Engine) Disable(name string) {
 	}
 }
 
-// tenant finds an account, nil if it may not store.
+// tenant returns an account's tenant, nil if it has no JetStream.
 func (e *Engine) tenant(name string) *tenant {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -291,8 +290,7 @@ func (e *Engine) isFull(s api.Storage, size int64) bool {
 // dir returns where the accounts' folders are.
 func (e *Engine) dir() string { return path.Join(e.opts.Dir, "jetstream") }
 
-// upkeep does what streams leave to be done beside them: syncs at the interval,
-// checkpoints and compaction.
+// upkeep runs the streams' background work: periodic syncs, checkpoints and compaction.
 func (e *Engine) upkeep() {
 	maintain := time.NewTicker(maintainInterval)
 	defer maintain.Stop()
@@ -320,12 +318,12 @@ func (e *Engine) upkeep() {
 				t.streamEnv.Readers.DeleteUnused()
 			}
 		case <-sync.C:
-			e.eachStream((*stream.Stream).Sync) // also where others sync always, a stream may be async
+			e.eachStream((*stream.Stream).Sync) // even with SyncAlways, a stream may be async
 		}
 	}
 }
 
-const maintainInterval = time.Second // between two looks of upkeep
+const maintainInterval = time.Second // between two upkeep ticks
 
 // eachStream calls fn for every stream that is not stopping.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {
@@ -336,14 +334,14 @@ func (e *Engine) eachStream(fn func(*stream.Stream)) {
 	}
 }
 
-// SubscriptionChanged implements core.SubscriptionObserver: push consumers look whether
-// somebody listens.
+// SubscriptionChanged implements core.SubscriptionObserver: push consumers recheck the interest in
+// their deliver subjects.
 func (e *Engine) SubscriptionChanged(s *core.Subscription, _ int32) {
 	e.interest.SubscriptionChanged(s)
 }
 
-// FarInterestChanged is called when another cluster has begun or ceased to listen to a
-// subject of an account; an empty one stands for any.
+// FarInterestChanged is called when another cluster gains or loses interest in a subject of an
+// account. An empty subj stands for any subject.
 func (e *Engine) FarInterestChanged(account, subj string) {
 	e.interest.FarInterestChanged(account, subj)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stored lists the accounts that have streams on disk, but for names too long to be
-// a folder's.
+// Stored lists the accounts that have streams on disk, except those whose names are too long for a
+// folder.
 func (e *Engine) Stored() []string {
 	names, err := e.opts.FS.List(e.dir())
 	if err != nil { // there is none yet
@@ -30,8 +30,8 @@ func (e *Engine) Stored() []string {
 	return list
 }
 
-// discardStream removes a stream that never came to be, or is no more, and whose store
-// is closed. A crash leaves either all of it or what the next start clears away.
+// discardStream removes the files of a deleted or half-created stream, whose store is closed. A
+// crash leaves either the whole stream or remains that the next start removes.
 func (t *tenant) discardStream(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
@@ -44,8 +44,8 @@ func (t *tenant) discardStream(s *stream.Stream) error {
 	return t.clearFolder(s.Dir)
 }
 
-// clearFolder removes the folder of a stream that is deleted, or was never complete.
-// What midge has not made stays, and is named.
+// clearFolder removes the folder of a deleted or incomplete stream. Files that midge did not create
+// are kept and reported.
 func (t *tenant) clearFolder(dir string) error {
 	err := layout.Clear(t.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile)
 	if errors.Is(err, layout.ErrForeign) {
@@ -55,7 +55,7 @@ func (t *tenant) clearFolder(dir string) error {
 	return err
 }
 
-// noteForeign notes what is not midge's to serve, change or remove.
+// noteForeign logs and records a folder that midge must not serve, change or remove.
 func (t *tenant) noteForeign(dir, why string) {
 	t.engine.log.Warnf("JetStream account %q: %s %s and is left alone", t.name, dir, why)
 	t.mu.Lock()
@@ -63,8 +63,8 @@ func (t *tenant) noteForeign(dir, why string) {
 	t.foreign = append(t.foreign, dir+" "+why)
 }
 
-// findFolder finds a folder for a new stream in which there is nothing, whatever the
-// file system thinks of upper and lower case.
+// findFolder returns an unused folder for a new stream. It also avoids collisions on
+// case-insensitive file systems.
 func (t *tenant) findFolder(streamName string) (dir string, err error) {
 	fs, parent := t.engine.opts.FS, t.folder()
 	for i := range layout.MaxCandidates {
@@ -82,8 +82,8 @@ func (t *tenant) findFolder(streamName string) (dir string, err error) {
 	return "", fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, streamName)
 }
 
-// folder returns the account's. Two accounts whose names differ in upper and lower case
-// alone have two of them on every file system.
+// folder returns the account's folder. Accounts whose names differ only in case get distinct
+// folders on every file system.
 func (t *tenant) folder() string {
 	t.findDir.Do(func() {
 		e := t.engine

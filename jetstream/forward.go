@@ -20,16 +20,15 @@ type forwarded struct {
 	handover
 }
 
-// handover is what a server has found out about a call that it hands over.
+// handover is the routing decision that accompanies a forwarded call.
 type handover struct {
-	// Chosen is set if the other server was chosen for it; otherwise that looks who is to answer.
+	// Chosen is set if the receiver must answer; otherwise it decides itself which server does.
 	Chosen bool `json:"chosen,omitempty"`
-	// Servers are those that shall have the new stream.
+	// Servers are the servers chosen for the new stream.
 	Servers []string `json:"servers,omitempty"`
-	// About is the stream with several copies whose leader is to answer, "" where the subject
-	// says which.
+	// About names the replicated stream whose leader must answer, "" if the subject names it.
 	About string `json:"about,omitempty"`
-	// Again is set if the leader may have heard the call before.
+	// Again is set if the leader may have received the call already.
 	Again bool `json:"again,omitempty"`
 }
 

@@ -45,8 +45,8 @@ type unserved struct {
 	why       error
 }
 
-// refusePublishers answers those who publish to streams that are offline. It
-// begins when the streams that are served are known: they come first.
+// refusePublishers subscribes to the subjects of offline streams and replies with an error. It runs
+// after the other streams are open, because their subjects take precedence.
 func (t *tenant) refusePublishers(list []unserved) {
 	for _, u := range list {
 		name, why := u.name, t.offlineReason(u.name)

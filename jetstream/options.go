@@ -31,25 +31,23 @@ type Options struct {
 	ReserveBytes int64
 	// Domain names this JetStream among several, "" for none. [J-122]
 	Domain string
-	// SyncInterval is how often what was acknowledged is synced, unless
-	// SyncAlways: then nothing is acknowledged before. [J-62]
+	// SyncInterval is how often acknowledged messages are synced. With SyncAlways, they are synced
+	// before they are acknowledged. [J-62]
 	SyncInterval time.Duration
 	SyncAlways   bool
-	// Strict refuses unknown members in requests. [J-4]
+	// Strict refuses unknown fields in requests. [J-4]
 	Strict bool
 	// Limits are the server's. [J-125]
 	Limits api.AssetLimits
 	// Cipher, Key and PreviousKey encrypt what is written. [J-127]
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
-	// Lifecycle has streams report what becomes of traced messages after they are
-	// stored.
+	// Lifecycle enables trace events for messages after they are stored.
 	Lifecycle bool
 	// ServerName is shown as the leader of every stream.
 	ServerName string
-	// ClusterSize is how many servers of the system serve streams together, 0 if that is to be found
-	// out by CountServers. Without either one server does so for all. ClusterName, Tags and UniqueTag
-	// say where this one is.
+	// ClusterSize is how many servers serve streams together; if it is 0, CountServers is asked. With
+	// neither, one server serves all streams. ClusterName, Tags and UniqueTag are used for placement.
 	ClusterSize  int
 	CountServers func() int
 	ClusterName  string
@@ -57,16 +55,15 @@ type Options struct {
 	UniqueTag    string
 	// MaxPayload is the server's, in bytes.
 	MaxPayload int64
-	// FullAddresses has subjects of acknowledgements name the domain and account.
+	// FullAddresses puts the domain and account into acknowledgement subjects.
 	FullAddresses bool
-	// MaxCalls is how many calls of the API may wait, MaxQuestions how many of those
-	// that change nothing. [J-128]
+	// MaxCalls bounds the queued API calls, MaxQuestions the read-only ones among them. [J-128]
 	MaxCalls, MaxQuestions int
 	// MaxBufferedMsgs and MaxBufferedBytes bound what waits for one stream: more is
 	// refused with 429. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
-	// Use brings an account into use that another server asks for, and waits for what
-	// that takes; nil where all accounts are in use from the start.
+	// Use loads an account that another server asks about, and blocks until it is loaded. It is nil if
+	// all accounts are loaded at the start.
 	Use func(account string)
 	// Claimed is called when Claim has changed; it must not block.
 	Claimed func()
@@ -74,14 +71,14 @@ type Options struct {
 	Restart func()
 }
 
-// Defaults of what may wait.
+// Default queue limits.
 const (
 	defaultMaxCalls         = 10_000
 	defaultMaxBufferedMsgs  = 100_000
 	defaultMaxBufferedBytes = 128 << 20
 )
 
-// complete fills in what is zero.
+// complete fills in the defaults.
 func (o *Options) complete() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}

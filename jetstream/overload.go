@@ -26,9 +26,8 @@ func (e *Engine) enqueue(p *core.Publisher, who callqueue.Caller, r *request) bo
 	return started
 }
 
-// admit puts a call in line if there is room, and returns the number of calls that
-// were dropped if there is none. Calls that change nothing have a limit of their
-// own, beyond which none of the others is dropped.
+// admit queues a call, or returns how many calls it dropped because the queue is full. Read-only
+// calls have their own limit; exceeding it drops only read-only calls.
 func (e *Engine) admit(who callqueue.Caller, r *request) (started bool, dropped int) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -56,7 +55,7 @@ func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{"INFO", "NAMES", "LIST"}, r.tokens[min(1, len(r.tokens)-1)])
 }
 
-// finish ends what admit has counted.
+// finish undoes admit's count of read-only calls.
 func (r *request) finish() {
 	if r.isReadOnly() {
 		r.engine.questions.Add(-1)

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// AnswerDirect implements Host. A mirror that answers for its origin may keep what is
-// deleted there, or not have what is new: then the origin answers itself. Only on a server that
-// has both can that be seen, so elsewhere the mirror does not answer for it. [J-94]
+// AnswerDirect implements Host. A mirror may lag behind its origin or still have deleted messages;
+// its direct gets are then answered from the origin. Only a server that has both can detect this,
+// so on other servers the mirror does not answer for its origin. [J-94]
 func (t *tenant) AnswerDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
 	shared := t.engine.shared.Load() != nil
 	if name != s.Name && shared && t.stream(name) == nil {
@@ -42,8 +42,8 @@ func (t *tenant) AnswerDirect(s *stream.Stream, name string) (subs []*core.Subsc
 	return subs, nil
 }
 
-// receiveDirect hands a direct get to the readers; behind is where in the subject the
-// wanted one begins.
+// receiveDirect queues a direct get for the readers. behind is the offset of the requested subject
+// within m.Subject.
 func (t *tenant) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg, behind int) bool {
 	if len(m.Reply) == 0 {
 		return true
@@ -62,7 +62,7 @@ func (e *Engine) enqueueRead(who callqueue.Caller, g *direct.Get) bool {
 	return e.started && e.reads.Push(who, g)
 }
 
-// serveReads answers direct gets, which wait for disks but for no stream.
+// serveReads answers direct gets. They may wait for the disk, but not for a stream's goroutine.
 func (e *Engine) serveReads() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.Work(func(g *direct.Get) {

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// recover opens the account's streams from disk. What cannot be opened is kept
-// as it is and said to be offline. change is held. [J-68]
+// recover opens the account's streams from disk. A stream that cannot be opened is left untouched
+// and marked offline. change is held. [J-68]
 func (t *tenant) recover() {
 	if err := t.serve(); err != nil {
 		t.engine.log.Errorf("JetStream account %q: %v", t.name, err)
@@ -34,7 +34,7 @@ func (t *tenant) recoverStreams() {
 	}
 	var offline []unserved
 	for _, name := range names {
-		made := func(s *stream.Stream) bool { return s.Dir == path.Join(dir, name) } // while others were kept back
+		made := func(s *stream.Stream) bool { return s.Dir == path.Join(dir, name) } // created while recovery was held back
 		if strings.HasPrefix(name, layout.ImportingPrefix) || t.anyStream(made) {
 			continue
 		}
@@ -57,8 +57,7 @@ func (t *tenant) recoverStreams() {
 	t.refusePublishers(offline)
 }
 
-// resumeOrigins has mirrors and sources go on copying. They ask by the API, so it has to
-// be served.
+// resumeOrigins resumes mirrors and sources. They use the API, which must already be served.
 func (t *tenant) resumeOrigins() {
 	for _, s := range t.list() {
 		if t.member(s) == nil { // else whoever leads it copies

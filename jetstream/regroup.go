@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// newRegroup returns this server's part in putting the streams of a former cluster together.
+// newRegroup creates this server's Regrouper, which reassembles the streams of a former cluster.
 func (sh *sharing) newRegroup() *regroup.Regrouper {
 	e := sh.engine
 	return regroup.New(regroup.Options{
@@ -27,7 +27,8 @@ func (sh *sharing) newRegroup() *regroup.Regrouper {
 	})
 }
 
-// beginFormer has a copy that has waited begin its stream, which other servers are to have too.
+// beginFormer starts a former cluster's stream from the chosen copy, to be replicated to other
+// servers.
 func (sh *sharing) beginFormer(b *regroup.Beginning) error {
 	c := b.Copy
 	t := sh.engine.tenant(c.Account)
@@ -73,8 +74,9 @@ func (sh *sharing) beginFormer(b *regroup.Beginning) error {
 	return err
 }
 
-// settleFormer looks after a stream that this server leads and that a former cluster had. Servers that
-// come later get copies too, and nobody begins its group again once a second one has everything.
+// settleFormer maintains a former cluster's stream that this server leads. It adds copies on servers
+// that join later, and clears Holder once a second server has caught up, so that the group is never
+// founded again.
 func (t *tenant) settleFormer(m *member.Member) {
 	t.change.Lock()
 	defer t.change.Unlock()

@@ -35,13 +35,13 @@ func (e *Engine) config() api.ServerConfig {
 	}
 }
 
-// Varz returns what the general page shows.
+// Varz returns the JetStream section of /varz.
 func (e *Engine) Varz() api.Varz {
 	c, st := e.config(), e.stats()
 	return api.Varz{Config: &c, Stats: &st, Limits: e.opts.Limits.Shown(), Meta: e.metaGroup()}
 }
 
-// Jsz returns the page of JetStream. [J-57]
+// Jsz returns the /jsz page. [J-57]
 func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.opts.Limits.Shown(), Meta: e.metaGroup()}
 	tenants := e.tenantList()
@@ -143,8 +143,7 @@ func (t *tenant) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDet
 	return d
 }
 
-// Health looks for what is wrong, with one account, stream or consumer or with
-// all of them. [J-57] [J-66]
+// Health returns the problems of one account, stream or consumer, or of all. [J-57] [J-66]
 func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
 	if list := append(e.listProblems(), e.standby.Problems(account)...); len(list) > 0 {
 		return list

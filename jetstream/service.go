@@ -14,9 +14,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Imported are the subjects of the API that accounts import from the system
-// account. Pulls and direct gets are not among them: they are served in the
-// account itself, where the protocol tells when nobody is there.
+// Imported lists the API subjects that accounts import from the system account. Pulls and direct
+// gets are served in the account itself, so that clients get "no responders" when the stream or
+// consumer does not exist.
 var Imported = []string{
 	"$JS.API.INFO", "$JS.API.STREAM.>", "$JS.API.CONSUMER.CREATE.>", "$JS.API.CONSUMER.DURABLE.>", "$JS.API.CONSUMER.NAMES.>",
 	"$JS.API.CONSUMER.LIST.>", "$JS.API.CONSUMER.INFO.>", "$JS.API.CONSUMER.DELETE.>", "$JS.API.CONSUMER.PAUSE.>",
@@ -28,38 +28,38 @@ type request struct {
 	engine    *Engine
 	account   *core.Account // the caller's, nil until it is in use
 	owner     string        // the same by name, of a call that came by a link
-	tenant    *tenant       // nil if it may not store
+	tenant    *tenant       // nil if the account has no JetStream
 	subject   string
-	tokens    []string // behind $JS.API.
+	tokens    []string // after $JS.API.
 	reply     string
 	header    []byte
 	payload   []byte
-	info      json.RawMessage // all about the caller
+	info      json.RawMessage // the caller's client info
 	publish   *core.Publisher // the worker's
 	quiet     bool            // a success is not audited
-	after     func()          // run behind a successful answer, nil for nothing
-	call      *call           // what it turned out to be
+	after     func()          // runs after a successful reply, nil for none
+	call      *call           // the matching entry of calls
 	responded bool            // the answer is on its way
-	direct    bool            // a client of this server calls
-	held      bool            // it has waited for somebody who leads
-	handover                  // what another server has found out about it
+	direct    bool            // the caller is connected to this server
+	held      bool            // it has already waited for a leader
+	handover                  // set if another server forwarded it
 
 	answerHeader []byte // of a success, nil for none
 }
 
-// answer is what a call is answered with; all have a head.
+// answer is the response to a call. All responses share the fields of api.Response.
 type answer interface{ Head() *api.Response }
 
 // call is one call of the API.
 type call struct {
-	pattern string // behind $JS.API.
+	pattern string // after $JS.API.
 	system  bool   // of the system account
 	typ     string // middle part of the answer's type
 	make    func() answer
 	run     func(r *request, a answer) *api.Error
 }
 
-// newCall makes a call of a function with its own kind of answer.
+// newCall builds a call from a handler with its own response type.
 func newCall[T any, P interface {
 	*T
 	answer
@@ -70,8 +70,7 @@ func newCall[T any, P interface {
 	}
 }
 
-// calls are all calls of a server that is not clustered; what is not here is
-// not answered. [J-1] [jetstream-api.md 2]
+// calls lists the API's calls; any other subject gets no reply. [J-1] [jetstream-api.md 2]
 var calls = []call{
 	newCall("INFO", "account_info", accountInfo),
 	newCall("STREAM.CREATE.*", "stream_create", createStream),
@@ -106,7 +105,7 @@ var calls = []call{
 	newSystemCall(newCall("SERVER.EVACUATE", "meta_server_remove", removeServer)),
 }
 
-// newSystemCall makes a call one of the system account, which others get no answer to. [JC-62]
+// newSystemCall restricts a call to the system account; other accounts get no reply. [JC-62]
 func newSystemCall(c call) call {
 	c.system = true
 	return c
@@ -124,9 +123,9 @@ func (e *Engine) subscribe() error {
 	return nil
 }
 
-// ignoreRequest keeps requests that are no call of the API from being told that
-// nobody is there; pulls and direct gets have somebody or not. One that is only
-// traced does not reach the API, which is another account's. [J-1] [T-43]
+// ignoreRequest accepts and discards requests under $JS.API, so that unknown calls do not get "no
+// responders". Pulls and direct gets are exempt. So are trace-only requests, which do not reach the
+// API in the system account. [J-1] [T-43]
 func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if m.Trace != nil && m.Trace.Only() {
 		return false
@@ -135,8 +134,7 @@ func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.
 	return !strings.HasPrefix(rest, api.PullPrefix) && !strings.HasPrefix(rest, api.DirectPrefix)
 }
 
-// receive takes an API call from wherever it comes; it runs on the publisher's
-// goroutine.
+// receive is the handler of all API calls. It runs on the publisher's goroutine.
 func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	rest := string(m.Subject[len(api.Prefix):])
 	if strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix) {
@@ -173,8 +171,8 @@ func ownerOf(info []byte) string {
 	return cmp.Or(i.Service, i.Account)
 }
 
-// identify finds out whose call it is, and reports whether anybody's: nobody may
-// have used the account on this server before.
+// identify resolves the caller's account, loading it if this server has not used it yet, and
+// reports whether it exists.
 func (r *request) identify() bool {
 	e := r.engine
 	if r.account == nil {
@@ -202,7 +200,7 @@ func (e *Engine) serveCalls() {
 	})
 }
 
-// handle finds out which call it is, runs it and answers. [J-7] [J-8]
+// handle looks up the call, runs it and replies. [J-7] [J-8]
 func (r *request) handle() {
 	c := r.findCall()
 	if c == nil || !r.identify() {
@@ -277,8 +275,8 @@ func (r *request) findCall() *call {
 	return nil
 }
 
-// refused returns why a call is refused before it is worked on, nil if it is not.
-// Whether a consumer request is JSON is checked first. [jetstream-api.md 1]
+// checkCall returns the error that rejects a call before it runs, or nil. A consumer create request
+// is checked for valid JSON first. [jetstream-api.md 1]
 func (r *request) refused(c *call) *api.Error {
 	if c.typ == "consumer_create" {
 		if err := r.decode(new(api.ConsumerRequest)); err != nil {

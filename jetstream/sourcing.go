@@ -10,19 +10,18 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Other streams copy this one by consumers that their servers ask for, with direct
-// and sourcing set. From a stream that keeps what its limits allow they read by an
-// ephemeral one without acknowledgements. A work queue or an interest stream makes
-// a durable one of it instead, which acknowledges by flow control: so a message
-// leaves when the copy has stored it, and not before. [ADR-60] [J-106]
+// Mirrors and sources read a stream through consumers created with direct and sourcing set. On a
+// limits stream such a consumer is ephemeral and has no acknowledgements. On a work queue or an
+// interest stream it is durable and acknowledges by flow control, so a message is removed only
+// after the other stream has stored it. [ADR-60] [J-106]
 
-// identity returns what distinguishes a stream from others that had its name before.
+// identity returns an id that distinguishes a stream from earlier ones of the same name.
 func identity(s *stream.Stream) string {
 	return layout.Identity(s.Env.Account.Name(), s.Name, s.Created)
 }
 
-// identify puts the stream's identity on the answer, and refuses a copy that has
-// read another stream of this name.
+// identifyStream adds the stream's identity to the reply. It refuses a mirror or source that has
+// been reading an earlier stream of this name.
 func (r *request) identifyStream(s *stream.Stream) *api.Error {
 	own := identity(s)
 	if copied := protocol.HeaderValue(r.header, api.StreamIdentityHeader); len(copied) > 0 && string(copied) != own {
@@ -32,15 +31,15 @@ func (r *request) identifyStream(s *stream.Stream) *api.Error {
 	return nil
 }
 
-// prepareFeed prepares a request that comes from a copying stream, and returns the
-// durable consumer that it has already, nil for none.
+// prepareFeed adjusts a consumer request from a mirror or source, and returns its existing durable
+// consumer, nil for none.
 func prepareFeed(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
 	c := &q.Config
 	if !c.Direct || !c.Sourcing || q.Name == "" {
 		return nil
 	}
 	if s.Config().Retention == api.LimitsRetention {
-		q.Name += "-" + s.FreeConsumerName() // one of an attempt before may still be there
+		q.Name += "-" + s.FreeConsumerName() // an earlier attempt's consumer may still exist
 		c.Name = q.Name
 		return nil
 	}
@@ -53,15 +52,15 @@ func prepareFeed(s *stream.Stream, q *api.ConsumerCall) *consumer.Consumer {
 	return nil
 }
 
-// resumeFeed has a durable consumer go on at the position that its copy has: after a
-// restart of either side, or when something was lost between them.
+// resumeFeed restarts a durable sourcing consumer at the position that its mirror or source asks
+// for, after either side has restarted or messages were lost in between.
 func resumeFeed(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfig) (*api.ConsumerInfo, *api.Error) {
 	next := *c.Config()
 	next.DeliverSubject, next.Metadata = asked.DeliverSubject, asked.Metadata
 	next.FilterSubject, next.FilterSubjects = asked.FilterSubject, asked.FilterSubjects
 	next.Stamp()
 	if !c.Config().Equal(&next) {
-		c.Unbind() // who asks does not listen to the old subject any more
+		c.Unbind() // the requester no longer listens on the old subject
 		if err := s.UpdateConsumer(c, &next); err != nil {
 			return nil, err
 		}
@@ -71,9 +70,8 @@ func resumeFeed(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfi
 	return c.Info(), nil
 }
 
-// resetTo has a consumer begin again at a sequence. Only the copy that a consumer
-// feeds knows what it has: nobody else can make the consumer go past what is not
-// acknowledged.
+// resetTo restarts a consumer at a sequence. Only the mirror or source that a consumer feeds knows
+// what it has stored, so no other caller may skip unacknowledged messages.
 func resetTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
 	if c.Config().AckPolicy != api.AckFlowControl || s.Config().Retention == api.LimitsRetention {
 		return c.Reset(seq)

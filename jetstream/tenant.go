@@ -17,13 +17,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// tenant is an account that may store.
+// tenant is an account with JetStream enabled.
 type tenant struct {
 	// Immutable after construction.
 	engine    *Engine
 	account   *core.Account
 	name      string
-	quit      chan struct{} // closed when the account stops to store
+	quit      chan struct{} // closed when JetStream stops for the account
 	streamEnv *stream.Env   // of its streams
 
 	findDir sync.Once // finds dir
@@ -32,8 +32,8 @@ type tenant struct {
 	memory, disk        atomic.Int64 // bytes in use
 	apiTotal, apiErrors atomic.Uint64
 
-	// change makes creating, updating and deleting streams one at a time. It is
-	// held while disks work, and taken before mu.
+	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
+	// before mu.
 	change    sync.Mutex
 	restoring map[string]bool // names of streams that are being restored; guarded by change
 	restores  group.Group
@@ -107,7 +107,7 @@ func (t *tenant) anyStream(f func(s *stream.Stream) bool) bool {
 	return false
 }
 
-// AddUsage counts bytes stored, or given back.
+// AddUsage implements stream.Host.
 func (t *tenant) AddUsage(s api.Storage, by int64) {
 	if s == api.MemoryStorage {
 		t.memory.Add(by)
@@ -218,13 +218,13 @@ func (t *tenant) usageHere() api.Usage {
 	return u
 }
 
-// Refused implements Host.
+// NoteRefused implements stream.Host.
 func (t *tenant) NoteRefused(why error) { t.engine.reserve.Refuse(why) }
 
 // FreeReserve implements Host.
 func (t *tenant) FreeReserve() bool { return t.engine.reserve.Release() }
 
-// serve answers what the account itself is asked.
+// serve subscribes to $JS.API.> in the account itself; see ignoreRequest.
 func (t *tenant) serve() error {
 	sub, err := t.account.HandlePrivate(api.Prefix+">", t.engine.ignoreRequest)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Tiers are limits by the number of a stream's replicas: "R1", "R3". An account that
-// has them has no others. [J-123] [J-124]
+// Tiers are limits by replica count: "R1", "R3". An account with tiers has no other limits. [J-123]
+// [J-124]
 type Tiers map[string]api.AccountLimits
 
 // ownTier is that of a stream with a single replica: there are no others on this
@@ -25,8 +25,8 @@ func (t *tenant) setLimits(l api.AccountLimits, tiers Tiers) {
 	}
 }
 
-// tier returns the limits of streams with so many replicas, and how many of them the
-// account has.
+// tier returns the limits for streams with this replica count, and how many streams count against
+// them.
 func (t *tenant) tier(replicas int) (l api.AccountLimits, streams int, err *api.Error) {
 	c, by := &api.StreamConfig{Replicas: replicas}, t.accounting()
 	t.eachConfig(func(other *api.StreamConfig) bool {
@@ -53,8 +53,8 @@ func (t *tenant) accounting() api.Accounting {
 	return api.Accounting{Tiers: t.tiers != nil}
 }
 
-// usageByTier returns what the account holds, and what of it in each tier, nil without
-// tiers. [jetstream-api.md 4]
+// usageByTier returns the account's usage in total and by tier; tiers is nil if it has none.
+// [jetstream-api.md 4]
 func (t *tenant) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 	all = t.usage()
 	t.mu.RLock()

@@ -27,8 +27,8 @@ type atomicBatch struct {
 	idle  clock.Timer
 }
 
-// staging is what a batch that is being committed has changed already, as far as
-// the checks of its later messages ask.
+// staging records what the earlier messages of a committing batch would change, so that the later
+// ones can be checked against it.
 type staging struct {
 	subjects map[string]bool
 	ids      map[string]bool
@@ -82,8 +82,8 @@ func (s *Stream) handleAtomic(p *publication) {
 	s.commitBatch(b, p)
 }
 
-// tryAtomic adds to the trace of a message what the batch would do with it, without
-// changing the batch. why is an error that the message has already. [T-41]
+// tryAtomic records in a message's trace what the batch would do with it, without changing the
+// batch. why is the error that the message has already failed with, if any. [T-41]
 func (s *Stream) tryAtomic(b *atomicBatch, p *publication, why *api.Error) {
 	if why != nil {
 		s.refuse(p, &refusal{err: why})
@@ -104,7 +104,7 @@ func (s *Stream) tryAtomic(b *atomicBatch, p *publication, why *api.Error) {
 	s.finishTraced(p, trace.Outcome{Subject: string(p.subject)})
 }
 
-// admitBatch checks what every message of a batch must be.
+// admitBatch applies the checks that every message of a batch must pass.
 func (s *Stream) admitBatch(p *publication) *api.Error {
 	c, size := s.Config(), len(p.header)+len(p.payload)
 	switch {
@@ -144,8 +144,8 @@ func (s *Stream) openBatch(b *atomicBatch) {
 
 var batchEOB = []byte("eob")
 
-// admitNext returns why the batch is over with a message, and what the advisory shall
-// say, "" for none.
+// admitNext returns the error with which a message ends its batch, if it does, and the reason for
+// the advisory, "" for no advisory.
 func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Error, string) {
 	h := &p.headers
 	commit := h.BatchCommit
@@ -171,7 +171,7 @@ func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Err
 	return nil, ""
 }
 
-// stage puts a message to the others of its batch.
+// stage adds a message to its batch.
 func (s *Stream) stage(b *atomicBatch, p *publication) {
 	if bytes.Equal(p.headers.BatchCommit, batchEOB) {
 		last := &b.msgs[len(b.msgs)-1]
@@ -269,7 +269,7 @@ func (s *Stream) closeBatch(b *atomicBatch) {
 	s.Env.Batches.Atomic.Add(-1)
 }
 
-// closeBatches forgets all batches, which count for the server.
+// closeBatches discards all open batches, releasing their share of the server's limits.
 func (s *Stream) closeBatches() {
 	for _, b := range s.batches {
 		s.closeBatch(b)
@@ -279,7 +279,7 @@ func (s *Stream) closeBatches() {
 	}
 }
 
-// dropBatch ends a batch without storing it, and publishes that unless reason is empty.
+// dropBatch ends a batch without storing it, and publishes an advisory unless reason is empty.
 func (s *Stream) dropBatch(b *atomicBatch, reason string) {
 	s.closeBatch(b)
 	if reason != "" {
@@ -294,7 +294,7 @@ func (s *Stream) adviseAbandoned(id, reason string) {
 	})
 }
 
-// reconfigureBatches drops what the configuration does not allow any more.
+// reconfigureBatches drops the open batches that a new configuration no longer allows.
 func (s *Stream) reconfigureBatches(c *api.StreamConfig) {
 	if !c.AllowAtomicPublish {
 		for _, b := range s.batches {

@@ -16,15 +16,15 @@ import (
 
 // Hot path.
 
-// refusal is why a message is not stored. The zero error is for a duplicate.
+// refusal is why a message is not stored. A nil err means that it is a duplicate.
 type refusal struct {
 	err   *api.Error
 	trace string // for its trace; "" is the error's own text
 	seq   uint64 // of the message that it is a duplicate of
 }
 
-// check holds a message against everything that can be known before it is
-// stored, in the reference's order. [J-22]
+// check runs all checks that are possible before a message is stored, in the reference's order.
+// [J-22]
 func (s *Stream) check(p *publication) *refusal {
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
@@ -66,8 +66,8 @@ func (s *Stream) transformSubject(subj []byte) []byte {
 	return subj
 }
 
-// admit checks what only counts for a message that takes room: one that nobody
-// waits for does not.
+// admit runs the checks that apply only to a message that will take up storage. An interest stream
+// skips them for a message that no consumer wants.
 func (s *Stream) admit(p *publication) *refusal {
 	if err := s.checkRoom(p); err != nil {
 		return &refusal{err: err}
@@ -108,12 +108,12 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 		return &refusal{err: api.ErrMessageSourceHdrNotAllowed}
 	}
 	if h.MsgID != nil {
-		if seq, ok := s.findDuplicate(h.MsgID); ok && !tooLarge(p, c) { // what was refused is no duplicate
+		if seq, ok := s.findDuplicate(h.MsgID); ok && !tooLarge(p, c) { // a refused message is not a duplicate
 			return &refusal{seq: seq, trace: "msgid is duplicate"}
 		}
 	}
 	if h.ExpectedLastID != nil {
-		s.append() // it may refuse what is last now
+		s.append() // the store may still refuse the last accepted message
 		if last := s.dedupe.Last; string(h.ExpectedLastID) != last {
 			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), trace: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
 		}
@@ -127,8 +127,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	return nil
 }
 
-// checkExpected compares the sequences that the publisher believes to be last.
-// [J-24]
+// checkExpected checks the last sequences that the publisher expects. [J-24]
 func (s *Stream) checkExpected(p *publication) *refusal {
 	h := &p.headers
 	if h.ExpectedLastSubject != nil {
@@ -160,8 +159,8 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 	return nil
 }
 
-// parseExpected returns an expected sequence. What is no number is one that no stream has,
-// and traces show it as the reference does.
+// parseExpected parses an expected sequence. A malformed one becomes MaxUint64, which never matches
+// and appears in traces as it does on the reference.
 func parseExpected(value []byte) uint64 {
 	n, err := strconv.ParseUint(string(value), 10, 64)
 	if err != nil {
@@ -182,7 +181,7 @@ func (s *Stream) lastFor(subj []byte) uint64 {
 	return s.scratch.Seq
 }
 
-// checkRollup reads what the message is to replace. [J-28]
+// checkRollup validates the rollup header and sets p.rollup. [J-28]
 func checkRollup(p *publication, c *api.StreamConfig) *refusal {
 	v := p.headers.Rollup
 	switch {
@@ -206,8 +205,8 @@ func traceError(e *api.Error) string {
 	return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode)
 }
 
-// parseTTL reads the life of a message that comes now, and refuses one whose end is
-// no time that can be said: it would be in the past.
+// parseTTL parses the TTL of a message that arrives now. It rejects one whose expiry time would
+// overflow.
 func (s *Stream) parseTTL(v []byte) (time.Duration, bool) {
 	d, ok := headers.ParseTTL(v)
 	return d, ok && int64(d) <= math.MaxInt64-s.clock.Now()

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// What a stream does for its consumers: consumer.Stream.
+// This file implements consumer.Stream and manages a stream's consumers.
 
 // AddConsumer makes a consumer on the stream's goroutine.
 func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Consumer, error) {
@@ -25,7 +25,7 @@ func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Co
 	return c, s.register(c)
 }
 
-// register makes a consumer that has begun one of the stream's.
+// register adds a started consumer to the stream.
 func (s *Stream) register(c *consumer.Consumer) error {
 	s.consumers[c.Name()] = c
 	if err := s.addFilters(c); err != nil {
@@ -82,7 +82,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	if c.Config().Sourcing {
 		s.feeds--
 	}
-	if !deleted || s.ending { // with the stream goes all of it, or nothing [J-73]
+	if !deleted || s.ending { // deleted with the stream, all or nothing [J-73]
 		return
 	}
 	c.RemoveMeta()
@@ -97,7 +97,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	}
 }
 
-// Delete implements consumer.Stream: it deletes a consumer and publishes that.
+// Delete implements consumer.Stream: it deletes a consumer and publishes the advisory.
 func (s *Stream) Delete(c *consumer.Consumer) {
 	c.Advise("DELETED", "delete")
 	s.RemoveConsumer(c, true)
@@ -116,8 +116,8 @@ func (s *Stream) SortedConsumers() []*consumer.Consumer {
 	return slices.SortedFunc(maps.Values(s.consumers), func(a, b *consumer.Consumer) int { return cmp.Compare(a.Name(), b.Name()) })
 }
 
-// Backlog returns how many messages all consumers together still have to deliver, or wait to be
-// acknowledged. Those that feed other streams are not counted. Call it on the stream's goroutine.
+// Backlog returns how many messages are undelivered or unacknowledged, over all consumers except
+// those that feed other streams. Call it on the stream's goroutine.
 func (s *Stream) Backlog() (waiting uint64) {
 	for _, c := range s.consumers {
 		if !c.Config().Direct {
@@ -154,7 +154,7 @@ func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *cor
 // Enqueue implements consumer.Stream.
 func (s *Stream) Enqueue(fn func()) { s.inbox.push(item{kind: itemCall, call: fn}) }
 
-// messagesAppended has the consumers deliver what has been appended.
+// messagesAppended updates the consumers' counts after an append and wakes them.
 func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
 	after := s.Messages.State()
 	stored := uint64(0)
@@ -182,7 +182,7 @@ func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
 	s.armExpiry()
 }
 
-// messagesRemoved has the consumers count again when messages have been removed.
+// messagesRemoved recounts the consumers' pending messages after a removal.
 func (s *Stream) messagesRemoved(before store.State) {
 	if s.Messages.State().Messages == before.Messages {
 		return
@@ -192,7 +192,7 @@ func (s *Stream) messagesRemoved(before store.State) {
 	}
 }
 
-// EndPulls answers the waiting pulls that the server goes away. [J-48]
+// EndPulls answers all waiting pulls with "Server Shutdown". [J-48]
 func (s *Stream) EndPulls() {
 	s.logFailure(s.Inspect(func() {
 		for _, c := range s.consumers {
@@ -201,7 +201,7 @@ func (s *Stream) EndPulls() {
 	}))
 }
 
-// FreeConsumerName makes a name for a consumer that has none.
+// FreeConsumerName returns a random consumer name that is not in use.
 func (s *Stream) FreeConsumerName() string {
 	for {
 		id := nuid.Next()
@@ -219,7 +219,7 @@ func (s *Stream) VisibleConsumers() []*consumer.Consumer {
 // Consumer returns the consumer of a name, nil if there is none.
 func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[name] }
 
-// WhyOffline returns why a consumer that exists is not served, "" if there is none.
+// WhyOffline returns why a consumer is offline, "" if it is not.
 func (s *Stream) WhyOffline(name string) string { return s.offline[layout.FileName(name)] }
 
 // NumVisible returns the number of consumers that users see. Any goroutine may call it.

@@ -32,8 +32,8 @@ func (s *Stream) addIncrement(p *publication) *refusal {
 	return s.setCounter(p, value.Add(value, now))
 }
 
-// readCounter returns where the counter of a subject stands, and what of it comes from other
-// streams: each message keeps that, whoever counts. [ADR-49]
+// readCounter returns the value of a subject's counter and its Nats-Counter-Sources header, which
+// every message of the counter carries forward. [ADR-49]
 func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *api.Error) {
 	s.append()
 	if s.Messages.LastFor(subj, 0, &s.scratch) != nil {
@@ -56,7 +56,7 @@ func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *
 	return v, sources, nil
 }
 
-// setCounter makes a value the message's.
+// setCounter makes v the payload of the message.
 func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 	p.value = v.String()
 	p.payload = []byte(`{"val":"` + p.value + `"}`)
@@ -69,9 +69,8 @@ func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 	return nil
 }
 
-// countSource adds to a counter what its source's has grown by since the last
-// message from there: values are sums, so copying them would count twice.
-// [jetstream-api.md 8.9]
+// countSource adds to a counter the growth of its source's counter since the last message from
+// there. Values are totals, so adding them whole would count twice. [jetstream-api.md 8.9]
 func (s *Stream) countSource(of origin.Copied, p *publication) bool {
 	value, ok := headers.CounterIn(p.payload)
 	if !ok {

@@ -17,17 +17,17 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 	if _, ok := s.dedupe.Find(id, s.clock.Now()); !ok {
 		return 0, false
 	}
-	s.append() // it may be one of this turn, whose sequence is not sure yet
+	s.append() // it may be from this turn, with no final sequence yet
 	return s.dedupe.Find(id, s.clock.Now())
 }
 
 const (
 	dedupeName = "dedupe"
-	// dedupeEvery is how many messages there may be behind what was saved.
+	// dedupeEvery is the number of messages after which the ids are saved again.
 	dedupeEvery = 100_000
 )
 
-// saveDedupe writes the ids where they survive.
+// saveDedupe saves the message ids of the duplicate window to disk.
 func (s *Stream) saveDedupe() {
 	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isShared() { // copies have Mark
 		return
@@ -41,7 +41,7 @@ func (s *Stream) saveDedupe() {
 	s.savedIDs.Store(s.last)
 }
 
-// writeIDs writes ids where they survive.
+// writeIDs encodes, encrypts and writes saved ids.
 func (s *Stream) writeIDs(m *dedupe.Saved) error {
 	o := s.Env
 	text, err := json.Marshal(m)
@@ -54,8 +54,8 @@ func (s *Stream) writeIDs(m *dedupe.Saved) error {
 	return metafile.WriteHint(o.FS, s.Dir, dedupeName, text)
 }
 
-// saveDedupeLater is saveDedupe when the turn is committed: an id whose message may still be
-// taken back would be one of another message after a restart.
+// saveDedupeLater calls saveDedupe after the turn is committed. If a saved id's message were rolled
+// back, the id would point to another message after a restart.
 func (s *Stream) saveDedupeLater() {
 	s.AfterTurn(func(err error) {
 		if err == nil {
@@ -64,8 +64,7 @@ func (s *Stream) saveDedupeLater() {
 	})
 }
 
-// loadDedupe reads what saveDedupe wrote and returns the sequence up to which it
-// knows, 0 for nothing.
+// loadDedupe reads what saveDedupe wrote and returns the last sequence it covers, 0 for none.
 func (s *Stream) loadDedupe() uint64 {
 	if s.Dir == "" {
 		return 0
@@ -73,7 +72,7 @@ func (s *Stream) loadDedupe() uint64 {
 	o := s.Env
 	meta, err := metafile.Read(o.FS, s.Dir, dedupeName)
 	if err != nil || meta.Damaged {
-		return 0 // the messages know
+		return 0 // the ids are recovered from the messages
 	}
 	text, err := format.Unseal(o.Cipher, [][]byte{o.Key, o.PreviousKey}, meta.Data)
 	if err != nil {
@@ -90,8 +89,8 @@ func (s *Stream) loadDedupe() uint64 {
 	return m.Seq
 }
 
-// recoverDedupe takes up the ids of messages that are young enough, and of the
-// last message: what was saved of them, and what is in the messages behind.
+// recoverDedupe restores the ids in the duplicate window and that of the last message, from the
+// saved ids and from the messages stored after them.
 func (s *Stream) recoverDedupe(now int64) {
 	s.dedupe = dedupe.IDs{Window: s.Config().Duplicates}
 	known := s.loadDedupe()
@@ -118,8 +117,7 @@ func (s *Stream) recoverDedupe(now int64) {
 	s.dedupe.Last = last
 }
 
-// rewindIDs goes back to the last message that the store has, and forgets the ids of those
-// that were taken back.
+// rewindIDs resets s.last to the store's last message and forgets the ids of rolled-back messages.
 func (s *Stream) rewindIDs() {
 	before := s.last
 	s.last = s.Messages.State().LastSeq
@@ -141,8 +139,7 @@ func (s *Stream) lastID() string {
 	return string(protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id"))
 }
 
-// rewind takes the stream back to what its store has, after a commit that was
-// undone.
+// rewind resets the stream to the state of its store after a commit was rolled back.
 func (s *Stream) rewind() {
 	s.recs, s.owners, s.appended = s.recs[:0], s.owners[:0], 0
 	s.rewindIDs()

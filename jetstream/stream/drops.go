@@ -20,7 +20,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 	})
 }
 
-// countRefused counts a message that is not stored, nil standing for a duplicate.
+// countRefused counts a message that is not stored. A nil why means a duplicate.
 func (s *Stream) countRefused(p *publication, why *api.Error) {
 	if !p.only {
 		s.countDropped(lifecycle.ReasonOf(why), 1, p.subject)
@@ -30,8 +30,8 @@ func (s *Stream) countRefused(p *publication, why *api.Error) {
 // countUnwanted counts a message that no consumer of an interest stream waits for.
 func (s *Stream) countUnwanted(p *publication) { s.countDropped(drops.StreamNoInterest, 1, p.subject) }
 
-// countUnstored counts a message that the store has refused. What the stream copies from
-// others is tried again.
+// countUnstored counts a message that the store has refused. Mirrored and sourced messages are
+// retried, so they do not count.
 func (s *Stream) countUnstored(r *store.Record, o *owner) {
 	if o.item == nil {
 		return
@@ -39,8 +39,8 @@ func (s *Stream) countUnstored(r *store.Record, o *owner) {
 	s.countDropped(lifecycle.ReasonOfStore(r.Err), 1, r.Subject)
 }
 
-// countEvicted counts the messages that have made room for others. Those of whose subject there
-// is a newer one in their place are not discarded.
+// countEvicted counts the messages that limits removed to make room for recs. One replaced by a
+// newer message on its subject does not count.
 func (s *Stream) countEvicted(recs []store.Record) {
 	n, subject := 0, []byte(nil)
 	for i := range recs {
@@ -53,8 +53,8 @@ func (s *Stream) countEvicted(recs []store.Record) {
 	}
 }
 
-// countEnded counts a message that has expired or that a consumer gives up, by what traces
-// call it; other events of its life, such as acknowledgements, are no loss.
+// countEnded counts a message that has expired or reached a consumer's max_deliver. event is a
+// lifecycle event; all others, such as acknowledgements, are not losses.
 func (s *Stream) countEnded(event string, seq uint64, consumer string) {
 	switch event {
 	case lifecycle.Expire:
@@ -64,7 +64,7 @@ func (s *Stream) countEnded(event string, seq uint64, consumer string) {
 	}
 }
 
-// example returns a stored message as an example, and who gives it up.
+// example returns a stored message as a drop example; kind and name identify what dropped it.
 func (s *Stream) example(seq uint64, kind, name string) drops.Example {
 	x := drops.Example{To: &drops.Party{Kind: kind, Name: name}}
 	var m store.Record
@@ -74,5 +74,5 @@ func (s *Stream) example(seq uint64, kind, name string) drops.Example {
 	return x
 }
 
-// countOverflow counts a message that comes while too many wait for the stream.
+// countOverflow counts a message that arrives while the stream's inbox is full.
 func countOverflow(p *core.Publisher, m *core.Msg) { p.Drop(m, drops.TooManyRequests, nil) }

@@ -11,11 +11,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// ErrStreamGone reports that a stream has ended before it could do what it was called for.
+// ErrStreamGone reports that a stream stopped before it could run a call.
 var ErrStreamGone = errors.New("stream is gone")
 
-// effect is what is sent after a turn is durable: never before, whatever becomes of the
-// server. [J-60]
+// effect is something that a turn sends once it is durable, and never earlier. [J-60]
 type effect struct {
 	reply []byte // where to; empty for nowhere
 	kind  effectKind
@@ -30,8 +29,8 @@ type effect struct {
 	event   *trace.JetStreamEvent
 	outcome trace.Outcome
 
-	message *message        // that is sent
-	record  *store.Record   // that is copied to another subject
+	message *message        // to send
+	record  *store.Record   // to republish
 	fn      func(err error) // run with the result of the commit
 }
 
@@ -48,10 +47,10 @@ const (
 	effectMessage                     // message
 )
 
-// message is one that waits until all that it rests on is agreed on.
+// message is an outgoing message, held until the changes it depends on are agreed on.
 type message struct{ to, reply, shown, header, payload []byte }
 
-// outcome is what a turn has to say when its index is agreed on.
+// outcome holds the effects of a turn until its index is agreed on.
 type outcome struct {
 	index    uint64
 	question uint64 // that has to be confirmed too, 0 for none
@@ -61,19 +60,18 @@ type outcome struct {
 	chunks [][]byte // of the inbox, which effects point to
 }
 
-// turnMemory is what a turn has to say, and the records that this points to. It is used again by a later turn.
+// turnMemory is a turn's effects and the records they point to. Later turns reuse it.
 type turnMemory struct {
 	effects []effect
 	recs    []store.Record
 }
 
 const (
-	keptTurns   = 4    // whose memory is kept
-	keptEffects = 4096 // that such a turn had at most
+	keptTurns   = 4    // turnMemory values kept for reuse
+	keptEffects = 4096 // larger ones are not kept
 )
 
-// finishEffects sends what the turn has caused, or keeps it until all that it rests on is
-// agreed on.
+// finishEffects sends the turn's effects, or queues them if the turn is not agreed on yet.
 func (s *Stream) finishEffects() {
 	if s.hasRead && s.isLeading() {
 		s.question = s.log.ConfirmLead()
@@ -95,7 +93,8 @@ func (s *Stream) finishEffects() {
 	s.effects = s.effects[:0]
 }
 
-// release has the leader keep all turns up to an index, which are agreed on.
+// release makes the leader's turns up to an agreed index final: it writes their notes, sends their
+// effects and releases them in the store.
 func (s *Stream) release(index uint64) error {
 	for i := range s.waiting {
 		if o := &s.waiting[i]; o.index <= index {
@@ -106,7 +105,7 @@ func (s *Stream) release(index uint64) error {
 	}
 	agreed, last := s.agreed, s.lastAgreed
 	s.noteAgreed(index)
-	s.publisher.EndBatch() // the group's journal has it: nobody needs to wait for the file
+	s.publisher.EndBatch() // the journal has it, so replies need not wait for the file
 	if err := s.Messages.(*file.Store).Release(index); err != nil {
 		s.agreed, s.lastAgreed = agreed, last
 		return err
@@ -114,8 +113,8 @@ func (s *Stream) release(index uint64) error {
 	return nil
 }
 
-// noteAgreed notes that all turns up to an index are agreed on: what has waited for that is sent,
-// and the messages may be delivered.
+// noteAgreed records that all turns up to index are agreed on. It sends their effects and wakes the
+// consumers.
 func (s *Stream) noteAgreed(index uint64) {
 	s.agreed = index
 	s.agreedIndex.Store(index)
@@ -146,12 +145,12 @@ func (s *Stream) finishWaiting() {
 	}
 }
 
-// freeWork returns the memory of the turn before, as far as nothing points to it any more.
+// freeWork returns the part of the previous turn's memory that no effect still points to.
 func (s *Stream) freeWork() work {
 	if len(s.effects) > 0 && s.isShared() {
 		return work{}
 	}
-	if n := len(s.waiting); n > 0 { // it comes back when that is agreed on
+	if n := len(s.waiting); n > 0 { // the chunks are returned once it is agreed on
 		s.waiting[n-1].chunks = append(s.waiting[n-1].chunks, s.work.chunks...)
 		return work{items: s.work.items}
 	}
@@ -185,9 +184,9 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 }
 
-// commitFailed turns the answers of the turn into errors. A full disk has undone the
-// whole turn, which is refused; after any other error the stream is read only and says
-// nothing at all: what is on disk is not known. [J-22: 23] [J-70]
+// commitFailed turns the turn's replies into errors. A full disk has rolled back the whole turn, so
+// its messages are refused. After any other error the state on disk is unknown: the stream becomes
+// read only and does not reply. [J-22: 23] [J-70]
 func (s *Stream) commitFailed(err error) {
 	full := errors.Is(err, store.ErrFull)
 	if !full {

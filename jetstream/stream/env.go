@@ -24,18 +24,17 @@ type Env struct {
 	Host     Host
 }
 
-// Host is the account as its streams see it: what they may store, and what of their
-// service others do.
+// Host is what streams need from their account: storage limits and direct gets.
 type Host interface {
-	// AddUsage counts bytes that were stored, or given back.
+	// AddUsage adds by bytes, which may be negative, to the account's usage.
 	AddUsage(kind api.Storage, by int64)
-	// Refuses returns why server or account have no room for size bytes more, nil if they have.
+	// Refuses returns an error if size more bytes would exceed a server or account limit.
 	Refuses(kind api.Storage, size int64) *api.Error
 	// NoteRefused notes why a message was not stored.
 	NoteRefused(why error)
 	// FreeReserve makes room on a full disk, once, and reports whether it did.
 	FreeReserve() bool
-	// MaxAckPending returns what server and account allow a consumer, 0 for anything.
+	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
 	MaxAckPending() int
 	// AnswerDirect answers direct gets of a stream's messages, under its own name or that
 	// of its origin, until the subscriptions end.
@@ -50,14 +49,14 @@ type Options struct {
 	// FS is where file streams are, Wall reads the time of day in Unix nanoseconds.
 	FS   vfs.FS
 	Wall func(time.Time) int64
-	// SyncAlways has nothing acknowledged before it is synced. [J-62]
+	// SyncAlways syncs every commit before it is acknowledged. [J-62]
 	SyncAlways bool
 	// Cipher, Key and PreviousKey encrypt what is written. [J-127]
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
 	// Domain names this JetStream among several, "" for none.
 	Domain string
-	// FullAddresses has subjects of acknowledgements name the domain and account.
+	// FullAddresses puts the domain and account into acknowledgement subjects.
 	FullAddresses bool
 	// Lifecycle reports what becomes of traced messages after they are stored.
 	Lifecycle bool

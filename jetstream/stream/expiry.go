@@ -12,14 +12,13 @@ import (
 )
 
 const (
-	// expireBatch is how many messages expire before the inbox has its turn.
+	// expireBatch is how many messages may expire in one turn.
 	expireBatch = 1024
-	// expireStep is the least time between two looks. [J-26]
+	// expireStep is the minimum time between two expiry checks. [J-26]
 	expireStep = 50 * time.Millisecond
 )
 
-// expire removes what is too old, and leaves markers where they are wanted.
-// [J-26] [J-97] [J-98]
+// expire removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
 func (s *Stream) expire() {
 	c := s.Config()
 	if c.MaxAge <= 0 && !c.AllowMsgTTL {
@@ -38,7 +37,7 @@ func (s *Stream) expire() {
 		s.clock.Stop(&s.expiry)
 	}
 	for _, seq := range due {
-		s.expireOne(seq, c) // a marker may end before what is next
+		s.expireOne(seq, c) // after the timer is set: a marker may move it up
 	}
 	if len(due) > 0 {
 		s.must = true
@@ -62,7 +61,7 @@ func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
 	}
 }
 
-// storeDeleteMarker stores that a subject has lost its last message.
+// storeDeleteMarker stores a marker for a subject whose last message has expired.
 func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	header := fmt.Sprintf(api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
 	s.must = true
@@ -72,14 +71,14 @@ func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	s.append()
 }
 
-// armExpiry looks for expired messages in time.
+// armExpiry makes sure that the expiry timer fires within max_age.
 func (s *Stream) armExpiry() {
 	if age := s.Config().MaxAge; age > 0 {
 		s.clock.SetBefore(&s.expiry, store.Later(s.clock.Now(), age))
 	}
 }
 
-// noteStored notes what a new message asks for.
+// noteStored arms the timers for a new message's TTL and schedule.
 func (s *Stream) noteStored(r *store.Record) {
 	if at := r.Expires(); at > 0 {
 		s.clock.SetBefore(&s.expiry, at)
@@ -89,8 +88,7 @@ func (s *Stream) noteStored(r *store.Record) {
 	}
 }
 
-// raiseTTL makes a message live as long as a marker would, if it asks for less.
-// [jetstream-api.md 8.8]
+// raiseTTL raises a message's TTL to the delete marker TTL if it is shorter. [jetstream-api.md 8.8]
 func (s *Stream) raiseTTL(p *publication) {
 	c := s.Config()
 	m := c.SubjectDeleteMarkerTTL

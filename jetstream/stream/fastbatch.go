@@ -67,7 +67,7 @@ func (s *Stream) handleFast(p *publication) {
 	s.storeFastMessage(p, b, &r)
 }
 
-// admitFast checks what a message of a batch asks for.
+// admitFast returns why a message of a fast batch is refused, or nil.
 func (s *Stream) admitFast(r *headers.FastReply, parsed bool) *api.Error {
 	switch {
 	case !s.Config().AllowBatchPublish:
@@ -115,8 +115,8 @@ func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 	}
 }
 
-// storeFastMessage stores the message, if it is one, and sends the answer that the
-// client waits for.
+// storeFastMessage stores the message, unless it only ends the batch, and sends the reply that is
+// due.
 func (s *Stream) storeFastMessage(p *publication, b *fastBatch, r *headers.FastReply) {
 	b.next = r.Seq + 1
 	if r.Op == headers.FastEnd {
@@ -184,12 +184,12 @@ func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
 	return s.last, nil
 }
 
-// ackFast answers how far the batch is.
+// ackFast sends a flow-control acknowledgement for the batch up to seq.
 func (s *Stream) ackFast(p *publication, seq uint64, b *fastBatch) {
 	s.answerWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.every, 10)+`}`)
 }
 
-// answerWhenDurable answers a message with a body, when what was stored is durable.
+// answerWhenDurable replies with body once the turn is durable.
 func (s *Stream) answerWhenDurable(p *publication, body string) {
 	s.must = true
 	reply := bytes.Clone(p.reply)

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A message may leave the stream while consumers wait for its acknowledgement.
-// They have to hear of it: it would keep the place of another one. [J-42]
+// A message may be removed while consumers wait for its acknowledgement. They must be notified, or
+// it would keep counting against max_ack_pending. [J-42]
 
 // isRemoved reports whether a message was removed.
 func (s *Stream) isRemoved(seq uint64) bool {
@@ -17,14 +17,13 @@ func (s *Stream) isRemoved(seq uint64) bool {
 	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
 }
 
-// hasWaitingConsumers reports whether it matters to any consumer that single messages are removed.
+// hasWaitingConsumers reports whether any consumer must be notified of single removals.
 func (s *Stream) hasWaitingConsumers() bool {
 	return s.anyConsumer((*consumer.Consumer).TracksRemovals)
 }
 
-// findDisplaced returns what the limit of their subjects may remove when records are
-// appended, if anybody waits for anything: afterwards nothing would tell which
-// messages these were.
+// findDisplaced returns the sequences that the per-subject limit may remove when recs are appended,
+// if any consumer tracks removals. They cannot be identified after the append.
 func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
 	limit := s.Config().MaxMsgsPerSubject
 	if limit <= 0 || !s.hasWaitingConsumers() {
@@ -91,7 +90,7 @@ func (s *Stream) notifyLimits() {
 	}
 }
 
-// notifyRemoved notifies the consumers that a message was removed that they may wait for.
+// notifyRemoved notifies the consumers of the removal of a message that they may be waiting for.
 func (s *Stream) notifyRemoved(seq uint64) {
 	if !s.hasWaitingConsumers() {
 		return
@@ -105,7 +104,7 @@ func (s *Stream) notifyRemoved(seq uint64) {
 // when there was nothing left to remove. [jetstream-api.md 6.3]
 func (s *Stream) notifyPurged(p *store.Purge) {
 	after := s.Messages.State()
-	left := after.FirstSeq // of what was purged from
+	left := after.FirstSeq // first remaining sequence that matches the filter
 	if p.Filter != "" {
 		if seq, err := s.Messages.Next(store.NewFilter(p.Filter), after.FirstSeq, &s.scratch); err == nil {
 			left = seq

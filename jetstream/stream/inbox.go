@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// item is one thing that happened to a stream. The slices lie in the inbox's
-// memory and are valid until the end of the turn that takes the item.
+// item is one entry of a stream's inbox. The slices point into the inbox's memory and are valid
+// until the end of the turn that takes the item.
 type item struct {
 	kind     itemKind
 	subject  []byte
@@ -23,8 +23,8 @@ type item struct {
 	message  consumer.MessageKind // for the consumer
 	call     func()
 
-	// Of what an origin sent: the attempt that it belongs to, and whether it
-	// answers the request for a consumer.
+	// For a message from an origin: the attempt that it belongs to, and whether it is the reply to the
+	// consumer create request.
 	origin  *origin.Origin
 	attempt string
 	answer  bool
@@ -38,7 +38,7 @@ type item struct {
 // size returns how many bytes the item takes in the inbox's blocks.
 func (it *item) size() int { return len(it.subject) + len(it.reply) + len(it.header) + len(it.payload) }
 
-// itemKind is what handles an item.
+// itemKind selects the handler of an item.
 type itemKind uint8
 
 const (
@@ -48,8 +48,8 @@ const (
 	itemCall                     // run call
 )
 
-// limitOf is each kind's limit as a multiple of that of publishes: acknowledgements
-// must still fit when the publishes are at their limit, and nobody makes many calls.
+// limitOf is each kind's limit as a multiple of the limit for publishes: acknowledgements must
+// still fit when publishes no longer do, and calls are effectively unlimited.
 var limitOf = [...]int{itemPublish: 1, itemConsumer: 4, itemOrigin: 4, itemCall: 1 << 20}
 
 const (
@@ -57,7 +57,7 @@ const (
 	chunkBytes = 256 << 10
 	// keptChunks bounds the blocks kept for the next turn.
 	keptChunks = 16
-	// fewItems cost less to work on than waking another thread for it.
+	// fewItems is how many items are cheaper to process inline than to wake the goroutine for.
 	fewItems = 8
 )
 
@@ -74,8 +74,8 @@ type inbox struct {
 	chunks [][]byte // in use by items; the last one is being filled
 	free   [][]byte
 	bytes  int
-	most   int  // blocks that one turn took since the last look of tidy
-	woken  bool // the goroutine has been told of them
+	most   int  // most blocks taken by one turn since the last shrink
+	woken  bool // the goroutine has been signalled for these items
 	closed bool
 }
 
@@ -83,12 +83,11 @@ func newInbox(maxItems, maxBytes int) *inbox {
 	return &inbox{ready: make(chan struct{}, 1), maxItems: maxItems, maxBytes: maxBytes}
 }
 
-// push copies it, makes the stream's goroutine look, and reports whether there
-// was room.
+// push copies it into the inbox, wakes the stream's goroutine, and reports whether there was room.
 func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
 
-// enqueue is push. With later, the caller sees to it that somebody looks: the
-// goroutine is woken only if more waits than a caller should work on.
+// enqueue is like push. If later is set, the caller promises to call Stream.Work, and the goroutine
+// is woken only when more than fewItems wait.
 func (b *inbox) enqueue(it item, later bool) bool {
 	n := it.size()
 	b.mu.Lock()
@@ -142,7 +141,7 @@ func (b *inbox) roomLocked(n int) []byte {
 	return c[used : used+n : used+n]
 }
 
-// signal makes the stream's goroutine look. Signals may come together.
+// signal wakes the stream's goroutine. Signals coalesce.
 func (b *inbox) signal() {
 	select {
 	case b.ready <- struct{}{}:
@@ -150,7 +149,7 @@ func (b *inbox) signal() {
 	}
 }
 
-// work is what a turn works on.
+// work is the input of one turn.
 type work struct {
 	items  []item
 	chunks [][]byte
@@ -180,8 +179,8 @@ func (b *inbox) take(t work, maxBytes int) work {
 	return work{items: items}
 }
 
-// takeFew returns take for whoever has added with later. It returns false, and nothing, if
-// the goroutine has been made to look.
+// takeFew is takeAll for a caller that enqueued with later. It takes nothing and returns false if
+// the goroutine has already been woken.
 func (b *inbox) takeFew(t work) (work, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -194,14 +193,14 @@ func (b *inbox) takeFew(t work) (work, bool) {
 func (b *inbox) takeLocked(t work) work {
 	clear(t.items)
 	b.keepLocked(t.chunks)
-	clear(t.chunks) // else their list would keep those that are not used again
+	clear(t.chunks) // let the GC have the chunks that were not kept
 	b.most = max(b.most, len(b.chunks))
 	items, chunks := b.items, b.chunks
 	b.items, b.chunks, b.bytes, b.woken = t.items[:0], t.chunks[:0], 0, false
 	return work{items, chunks}
 }
 
-// takeBack takes blocks that nothing points to any more.
+// takeBack returns unreferenced blocks to the free list.
 func (b *inbox) takeBack(chunks [][]byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -216,9 +215,9 @@ func (b *inbox) keepLocked(chunks [][]byte) {
 	}
 }
 
-// tidy frees the memory that no turn has needed since the last call, and reports
-// whether none needed more than a block: a stream that copies another one hears from it
-// every second. The caller is busy, with t in hand.
+// shrink frees the memory that no turn has needed since the last call, and reports whether the
+// stream was idle. One block still counts as idle, since mirrors and sources get a heartbeat every
+// second. The caller holds Stream.busy and passes the previous turn's memory as t.
 func (b *inbox) tidy(t work) (work, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

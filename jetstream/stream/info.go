@@ -13,8 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Describe fills in what is known of the stream. What the inbox had before is
-// in it. [J-7]
+// Describe fills in info, after everything already in the inbox has been processed. [J-7]
 func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *api.Paged) *api.Error {
 	var state api.StreamState
 	if err := s.Inspect(func() { state = s.ShownState(q, page) }); err != nil {
@@ -25,7 +24,7 @@ func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *
 	return nil
 }
 
-// ShownState returns the state object.
+// ShownState returns the stream's state in the API's form.
 func (s *Stream) ShownState(q *api.StreamInfoRequest, page *api.Paged) api.StreamState {
 	st := s.Messages.State()
 	out := api.StreamState{
@@ -72,8 +71,8 @@ func (s *Stream) subjectCounts(filter string, offset int, page *api.Paged) map[s
 	return counts
 }
 
-// FindMessage reads the one message that a request selects. The next one of a subject is
-// the next that can be read.
+// FindMessage reads the message that a request selects. A search for the next message skips damaged
+// ones.
 func (s *Stream) FindMessage(q *api.MsgGetRequest, rec *store.Record) error {
 	switch {
 	case q.LastFor != "":
@@ -89,7 +88,7 @@ func (s *Stream) FindMessage(q *api.MsgGetRequest, rec *store.Record) error {
 	return s.Messages.Load(q.Seq, rec)
 }
 
-// FilterOf returns what a request wants of the messages from its start.
+// FilterOf returns the subject filter of a request, nil for none.
 func (s *Stream) FilterOf(q *api.MsgGetRequest) *store.Filter {
 	if q.NextFor == "" {
 		return nil
@@ -97,7 +96,7 @@ func (s *Stream) FilterOf(q *api.MsgGetRequest) *store.Filter {
 	return store.NewFilter(q.NextFor)
 }
 
-// StartSeq returns where a request begins.
+// StartSeq returns the sequence at which a request starts.
 func (s *Stream) StartSeq(q *api.MsgGetRequest) uint64 {
 	if q.StartTime != nil {
 		return s.Messages.SeqByTime(store.Nanos(*q.StartTime))

@@ -15,27 +15,26 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// leading is what only the leader of a stream has, beside the subscriptions to the stream's
-// subjects. All of it comes out of what is stored, so it can be thrown away between any two
-// turns and made anew.
+// leading is the state that only a stream's leader has, apart from its subscriptions. It is all
+// derived from the store, so it can be discarded and rebuilt between any two turns.
 type leading struct {
 	recs      []store.Record // accepted publishes that are not appended yet
 	owners    []owner        // of recs
 	appended  int            // how many of recs have been appended
-	uncounted int64          // bytes of messages that used does not have yet
+	uncounted int64          // accepted bytes not yet included in used
 	last      uint64         // the last sequence, those in recs included
 	lastTime  int64          // of the last message, Unix nanoseconds
 	must      bool           // the turn must be committed before it ends
-	pause     entry.Pause    // of all turns
-	lazy      clock.Timer    // commit of what nobody waits for
+	pause     entry.Pause    // holds back all turns
+	lazy      clock.Timer    // commits changes that no reply waits for
 	flush     clock.Timer    // of an async stream
 	expiry    clock.Timer    // max_age and TTLs
 
 	notes      []entry.Note // of this turn
-	effects    []effect     // what to tell when the turn is agreed on
-	waiting    []outcome    // of turns that are not yet
-	spare      []turnMemory // of turns that are
-	lastAgreed uint64       // the last sequence that is
+	effects    []effect     // to send when the turn is agreed on
+	waiting    []outcome    // turns that are not agreed on yet
+	spare      []turnMemory // memory of finished turns, for reuse
+	lastAgreed uint64       // the last sequence that is agreed on
 
 	// An answer that changes nothing is right only if this copy still leads. The next entry proves that,
 	// or else a question to the other copies.
@@ -44,10 +43,10 @@ type leading struct {
 	confirmed uint64 // the last one that was answered
 
 	consumers map[string]*consumer.Consumer
-	byFilter  *sublist.Sublist[*consumer.Consumer] // who is interested in a subject
+	byFilter  *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	runnable  []*consumer.Consumer                 // may deliver more
 	resting   []*consumer.Consumer                 // memory for the next runnable
-	feeds     int                                  // of the consumers, those that feed copies
+	feeds     int                                  // number of consumers that feed mirrors or sources
 
 	origins    []*origin.Origin
 	batches    map[string]*atomicBatch
@@ -55,17 +54,17 @@ type leading struct {
 	fast       map[string]*fastBatch
 	staged     *staging             // while a batch is checked
 	schedules  map[string]*schedule // by subject
-	replanned  bool                 // they have changed since the last commit
+	replanned  bool                 // schedules have changed since the last commit
 }
 
 // ErrNotLeader is the error of a turn that was not agreed on, because another server leads.
 var ErrNotLeader = errors.New("the stream has another leader")
 
-// isLeading reports whether the stream may change by itself, and not only as another copy does.
+// isLeading reports whether this copy leads the stream. An unreplicated stream always does.
 func (s *Stream) isLeading() bool { return s.consumers != nil }
 
-// lead begins what only leaders have, with what is in the store. RecoverConsumers, Serve,
-// Resume and CopyOrigins do the rest.
+// lead initializes the leader's state from the store. RecoverConsumers, Serve, Resume and
+// CopyOrigins complete it.
 func (s *Stream) lead() {
 	s.leading = leading{consumers: make(map[string]*consumer.Consumer), byFilter: sublist.New[*consumer.Consumer]()}
 	s.lazy.Fire = func(int64) { s.must = true }
@@ -81,12 +80,12 @@ func (s *Stream) lead() {
 	}
 }
 
-// stopLeading ends all that only leaders have, and then has the store take back what was not
-// agreed on. Whoever waits for that is left without an answer, and tries again.
+// stopLeading discards the leader's state and calls takeBack to roll back what was not agreed on.
+// Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(takeBack func() error) error {
 	s.unsubscribe()
 	s.waiting = append(s.waiting, outcome{turnMemory: turnMemory{effects: s.effects}}) // of a turn that could not be proposed
-	defer s.agreedIndex.Store(math.MaxUint64)                                          // a copy has nothing else
+	defer s.agreedIndex.Store(math.MaxUint64)                                          // a follower has only agreed entries
 	for _, o := range s.waiting {
 		for i := range o.effects {
 			e := &o.effects[i]
@@ -94,7 +93,7 @@ func (s *Stream) stopLeading(takeBack func() error) error {
 			s.finishEffect(e, ErrNotLeader)
 		}
 	}
-	s.waiting, s.effects = nil, nil // what follows leaves at once
+	s.waiting, s.effects = nil, nil // from here on, messages are sent at once
 	for _, c := range s.consumers {
 		c.EndPulls("409 Leadership Change", false)
 		c.Close()
@@ -115,11 +114,11 @@ func (s *Stream) stopLeading(takeBack func() error) error {
 	return err
 }
 
-// redo does on a copy what a turn of its leader has changed.
+// redo applies one of the leader's log entries to a follower.
 func (s *Stream) redo(index uint64, text []byte) error {
 	notes, changes, err := entry.Parse(text)
 	if err == nil {
-		err = s.writeNotes(notes) // first: they come again if the store does not get so far
+		err = s.writeNotes(notes) // first: the entry is replayed if the store does not get it
 	}
 	if err != nil {
 		return err
@@ -142,7 +141,7 @@ func (s *Stream) redo(index uint64, text []byte) error {
 	return entry.Compare(index, notes, s.Messages)
 }
 
-// idsIn returns the ids of messages that nobody wanted.
+// idsIn returns the ids in notes: those of messages skipped for lack of interest.
 func idsIn(notes []entry.Note) (list []dedupe.Row) {
 	for _, n := range notes {
 		if n.Kind == entry.ID {

@@ -14,8 +14,8 @@ import (
 // for a commit of their own: losing them means redelivery. [J-71]
 const lazyCommit = 100 * time.Millisecond
 
-// change returns the store for a change of it, which is committed with the next turn that
-// must be, or soon. A change that fails because of the disk makes that commit fail, too.
+// change returns the store for modification. The change is committed with the next turn that
+// requires a commit, or after lazyCommit. If it fails on disk, that commit fails too.
 func (s *Stream) change() store.Stream {
 	s.changed = true
 	if !s.must {
@@ -24,14 +24,14 @@ func (s *Stream) change() store.Stream {
 	return s.Messages
 }
 
-// remove removes a message, skipTo makes a sequence the next one, and forgetState removes
-// the state of a consumer, or of whatever else keeps one. Nobody waits for the outcome.
+// remove removes a message, skipTo sets the next sequence, and forgetState removes the stored state
+// of a consumer, origin or schedule. Disk errors surface in the next commit.
 func (s *Stream) remove(seq uint64)       { _, _ = s.change().Remove(seq, false) }
 func (s *Stream) skipTo(next uint64)      { _ = s.change().Skip(next) }
 func (s *Stream) forgetState(name string) { _ = s.change().RemoveConsumer(name) }
 
-// commit makes the turn's changes durable. What waits in effects gets the error of a
-// failure. It reports whether the turn is over. [J-70]
+// commit makes the turn's changes durable and reports whether the turn is over. On failure the
+// queued effects get the error. [J-70]
 func (s *Stream) commit() (done bool) {
 	err := s.commitChanges()
 	if errors.Is(err, entry.ErrNotYet) {
@@ -39,7 +39,7 @@ func (s *Stream) commit() (done bool) {
 	}
 	if err != nil && s.isShared() {
 		s.giveUp(err)
-		return false // until it follows, which takes the turn back
+		return false // becoming a follower will roll the turn back
 	}
 	s.must = false
 	s.clock.Stop(&s.lazy)

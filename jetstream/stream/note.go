@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/layout"
 )
 
-// writeNotes writes notes that were agreed on. A copy that was stopped meanwhile does it again.
+// writeNotes writes agreed notes to disk. A copy that stops halfway writes them again on restart.
 func (s *Stream) writeNotes(notes []entry.Note) error {
 	for i := range notes {
 		n := &notes[i]

@@ -33,7 +33,7 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 	return s
 }
 
-// Save writes the configuration where it survives.
+// Save writes the configuration to disk, unless the stream is in memory.
 func (s *Stream) Save(cfg *api.StreamConfig) error {
 	if s.Dir == "" {
 		return nil
@@ -49,7 +49,7 @@ func (s *Stream) Save(cfg *api.StreamConfig) error {
 	return metafile.Write(s.Env.FS, s.Dir, layout.StreamFile, text)
 }
 
-// Open opens the store and takes up what is in it.
+// Open opens the store and recovers the stream's state from it.
 func (s *Stream) Open(cfg *api.StreamConfig) error {
 	st, err := s.open(cfg)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
 	return st, nil
 }
 
-// configure compiles what of the configuration needs it.
+// configure installs cfg and compiles its subject transforms.
 func (s *Stream) configure(cfg *api.StreamConfig) error {
 	s.transform, s.republish = nil, nil
 	if t := cfg.SubjectTransform; t != nil {
@@ -121,9 +121,8 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 // Start starts the goroutine.
 func (s *Stream) Start() { s.Env.Broker.Go("stream", s.loop) }
 
-// Serve subscribes to the stream's subjects and answers direct gets. A subject
-// that it has been subscribed to before keeps its subscription: none of its
-// messages is missed, nor taken twice.
+// Serve subscribes to the stream's subjects and to direct gets. It reuses the subscriptions in
+// before, so that no message on an unchanged subject is missed or stored twice.
 func (s *Stream) Serve(before ...*core.Subscription) error {
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
@@ -162,7 +161,7 @@ func (s *Stream) unsubscribe() {
 	s.subs = nil
 }
 
-// Stop waits for the goroutine to finish what it has.
+// Stop stops the goroutine after it has drained the inbox.
 func (s *Stream) Stop() {
 	s.inbox.close()
 	close(s.quit)

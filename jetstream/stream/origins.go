@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// CopyOrigins makes the origins those of the configuration.
+// CopyOrigins starts and stops mirroring and sourcing to match the configuration.
 func (s *Stream) CopyOrigins() {
 	c := s.Config()
 	if c.Mirror == nil && len(c.Sources) == 0 && s.originCount.Load() == 0 {
@@ -50,14 +50,14 @@ func (s *Stream) syncOrigins() {
 	}
 	for _, o := range old {
 		if o != nil {
-			o.Stop() // behind the requests of the new ones: somebody always wants the messages
+			o.Stop() // after the new ones have begun, so interest never lapses
 		}
 	}
 	s.originCount.Store(int64(len(s.origins)))
 }
 
-// ForgetOrigins notes which origins will not be copied with the next configuration, before
-// that is in force: a server that is killed meanwhile still has their consumers deleted.
+// ForgetOrigins records the origins that next drops, before it takes effect, so that their
+// consumers are deleted even if the server is killed in between.
 func (s *Stream) ForgetOrigins(next *api.StreamConfig) error {
 	if s.originCount.Load() == 0 {
 		return nil
@@ -72,7 +72,7 @@ func (s *Stream) ForgetOrigins(next *api.StreamConfig) error {
 	})
 }
 
-// StopOrigins ends all copying for good.
+// StopOrigins permanently stops all mirroring and sourcing.
 func (s *Stream) StopOrigins() {
 	if s.originCount.Load() == 0 {
 		return
@@ -85,7 +85,7 @@ func (s *Stream) StopOrigins() {
 	}))
 }
 
-// DescribeOrigins fills in how far the copies are.
+// DescribeOrigins fills in the progress of the mirror or the sources.
 func (s *Stream) DescribeOrigins(info *api.StreamInfo) {
 	if s.originCount.Load() == 0 {
 		return
@@ -106,15 +106,15 @@ func (s *Stream) isDuplicate(id []byte) bool {
 	return dup
 }
 
-// admitsCopy reads what the headers of a copy ask for, as far as this stream allows
-// that, and reports whether there is room for it. [J-28] [J-97]
+// admitsCopy applies the TTL and rollup headers of a mirrored or sourced message, where this stream
+// allows them, and reports whether there is room for it. [J-28] [J-97]
 func (s *Stream) admitsCopy(p *publication) bool {
 	c := s.Config()
 	p.headers.Parse(p.header)
 	if p.headers.TTL != nil && c.AllowMsgTTL {
 		p.ttl, _ = headers.ParseTTL(p.headers.TTL)
 	}
-	checkRollup(p, c) // a copy that may not roll up is one more message
+	checkRollup(p, c) // where rollups are not allowed, it is an ordinary message
 	switch {
 	case s.failed.Load() != nil, c.Sealed:
 		return false
@@ -124,21 +124,21 @@ func (s *Stream) admitsCopy(p *publication) bool {
 	return s.checkRoom(p) == nil
 }
 
-// appendCopy appends the copy that was put in line last, and reports whether the
-// limits of the stream and the disk let it.
+// appendCopy appends the mirrored or sourced message queued last, and reports whether the store
+// accepted it.
 func (s *Stream) appendCopy() bool {
 	s.append()
 	return s.recs[len(s.recs)-1].Err == nil
 }
 
-// checkRoom counts a message with those of this turn, or returns why server or account
-// have no room for it. [J-25]
+// checkRoom adds a message to this turn's usage, or returns the server or account limit that it
+// would exceed. [J-25]
 func (s *Stream) checkRoom(p *publication) *api.Error {
 	kind, size := s.Config().Storage, int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
 	why := s.Env.Host.Refuses(kind, s.uncounted+size)
-	if why != nil && s.staged == nil { // a batch that is checked began with a count
+	if why != nil && s.staged == nil { // checkBatch has just counted
 		s.append()
-		s.countUsage() // something may have gone for what has come
+		s.countUsage() // the append may have evicted messages
 		why = s.Env.Host.Refuses(kind, size)
 	}
 	if why == nil {
@@ -147,7 +147,7 @@ func (s *Stream) checkRoom(p *publication) *api.Error {
 	return why
 }
 
-// copyWaiting stores what has waited, as far as there is room now.
+// copyWaiting stores mirrored and sourced messages that were waiting for room.
 func (s *Stream) copyWaiting() {
 	for _, o := range s.origins {
 		o.StoreWaiting()

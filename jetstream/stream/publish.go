@@ -35,7 +35,7 @@ type publication struct {
 	only    bool   // trace-only: check, and change nothing [T-41]
 }
 
-// owner is who waits for the record with the same index in recs.
+// owner is the publisher of the record at the same index in recs.
 type owner struct {
 	reply []byte
 	value string
@@ -43,8 +43,8 @@ type owner struct {
 	item  *item
 }
 
-// ingest returns the handler of the stream's subjects: it runs on the publisher's
-// goroutine and only copies. [T-39]
+// ingest is the handler of the stream's subjects. It runs on the publisher's goroutine and only
+// copies the message into the inbox. [T-39]
 func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	it := item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	if r := m.Trace; r != nil {
@@ -77,7 +77,7 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 // tooManyRequests is the header of an answer that says to slow down. [J-30]
 var tooManyRequests = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 
-// publish takes one message from a client.
+// publish processes one message from a client.
 func (s *Stream) publish(it *item) {
 	p := publication{subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it}
 	if it.trace != nil {
@@ -97,7 +97,7 @@ func (s *Stream) publish(it *item) {
 	s.storeOrRefuse(&p)
 }
 
-// storeOrRefuse checks one message and, if nothing is against it, has it stored.
+// storeOrRefuse checks one message, and accepts or refuses it.
 func (s *Stream) storeOrRefuse(p *publication) {
 	if why := s.check(p); why != nil {
 		s.refuse(p, why)
@@ -114,7 +114,7 @@ func (s *Stream) storeOrRefuse(p *publication) {
 	case p.only:
 		o := trace.Outcome{Subject: string(p.subject), NoInterest: unwanted}
 		if !unwanted && p.item != nil && p.item.trace.AsksForRoom() {
-			s.append() // what came before it may have taken the room
+			s.append() // earlier messages of this turn may use up the room
 			if err := s.Messages.CheckRoom(&store.Record{Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup}); err != nil {
 				o = trace.Outcome{Error: err.Error()}
 			}
@@ -146,7 +146,7 @@ func (s *Stream) refuse(p *publication, why *refusal) {
 	s.finish(p, &e, trace.Outcome{Error: text})
 }
 
-// finish queues the answer to a message, and of its trace if nothing has been yet.
+// finish queues the reply to a message, and completes its trace if that is still open.
 func (s *Stream) finish(p *publication, e *effect, o trace.Outcome) {
 	if !s.Config().NoAck {
 		e.reply = p.reply
@@ -159,7 +159,7 @@ func (s *Stream) finish(p *publication, e *effect, o trace.Outcome) {
 	s.effects = append(s.effects, *e)
 }
 
-// finishTraced is finish for a message whose sender gets no answer, or another one.
+// finishTraced completes a message's trace without queuing a reply.
 func (s *Stream) finishTraced(p *publication, o trace.Outcome) {
 	if p.item != nil && p.item.trace != nil {
 		s.effects = append(s.effects, effect{trace: p.item.trace, event: p.item.event, outcome: o})
@@ -167,14 +167,14 @@ func (s *Stream) finishTraced(p *publication, o trace.Outcome) {
 	}
 }
 
-// skip uses up a sequence for a message that nobody waits for. [J-27]
+// skip uses up a sequence for a message that no consumer is interested in. [J-27]
 func (s *Stream) skip(p *publication) {
 	s.append()
 	s.countUnwanted(p)
 	s.must = true
-	switch p.rollup { // what it replaces is out of date all the same
+	switch p.rollup { // a rollup applies even though the message is not stored
 	case store.RollupSubject:
-		_, _ = s.purge(store.Purge{Filter: string(p.subject)}) // the commit says what is wrong
+		_, _ = s.purge(store.Purge{Filter: string(p.subject)}) // the commit reports any error
 	case store.RollupAll:
 		_, _ = s.purge(store.Purge{}) // likewise
 	}
@@ -190,7 +190,7 @@ func (s *Stream) skip(p *publication) {
 	s.finish(p, &effect{kind: effectStored, seq: s.last}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 }
 
-// accept puts a checked message in line to be appended.
+// accept queues a checked message for appendAccepted.
 func (s *Stream) accept(p *publication) {
 	s.raiseTTL(p)
 	s.must = true
@@ -206,16 +206,14 @@ func (s *Stream) accept(p *publication) {
 	s.owners = append(s.owners, o)
 }
 
-// nextTime returns the time of the next message: the clock's, but never before the
-// message before.
+// nextTime returns the timestamp of the next message. Timestamps never go backwards.
 func (s *Stream) nextTime() int64 {
 	s.lastTime = max(s.lastTime, s.clock.Now())
 	return s.lastTime
 }
 
-// storedHeader returns the header block as it is stored: without an inline status and
-// without what this server has put in, and marked so that nobody traces copies.
-// [T-40]
+// storedHeader returns the header block to store: without an inline status or headers added by this
+// server, and with tracing disabled so that deliveries are not traced again. [T-40]
 func (s *Stream) storedHeader(p *publication) []byte {
 	hdr := p.header
 	if len(hdr) == 0 {
@@ -240,7 +238,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 	return hdr
 }
 
-// append has the accepted messages stored, all at once.
+// appendAccepted appends all accepted messages to the store in one call.
 func (s *Stream) append() {
 	if s.appended == len(s.recs) {
 		return
@@ -261,7 +259,7 @@ func (s *Stream) append() {
 	s.notifyReplaced(before, recs, displaced)
 }
 
-// appendedOne notes what became of one message.
+// finishAppended queues the acknowledgement or the refusal of one appended message.
 func (s *Stream) appendedOne(r *store.Record, o *owner, err error) {
 	p := publication{reply: o.reply, item: o.item}
 	if r.Err == nil && err != nil {
@@ -298,8 +296,8 @@ func refusedBy(err error) *api.Error {
 	return api.ErrStreamStoreFailed.With(err)
 }
 
-// findPrevious returns, for messages that are about to be appended and copied, the last
-// sequence that the subject of each has before. [J-91]
+// findPrevious returns the previous sequence on the subject of each record, for republishing; nil
+// if the stream does not republish. [J-91]
 func (s *Stream) findPrevious(recs []store.Record) []uint64 {
 	if s.republish == nil {
 		return nil

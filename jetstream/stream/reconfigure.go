@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Reconfigure makes a configuration count, on the stream's goroutine.
+// Reconfigure applies a new configuration. Call it on the stream's goroutine.
 func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	old := s.Config()
 	if err := s.findViolation(next.ConsumerLimits); err != nil {
@@ -38,7 +38,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// Resubscribe makes the subscriptions those of the configuration.
+// Resubscribe updates the subscriptions to match the configuration.
 func (s *Stream) Resubscribe() error {
 	old := s.subs
 	s.subs = nil
@@ -53,9 +53,8 @@ func (s *Stream) Resubscribe() error {
 	return nil
 }
 
-// findViolation returns the error for consumers that would exceed new limits of the stream.
-// Those that ask for no limit of their own may be made beside one, and so do not stand
-// in its way.
+// findViolation returns an error naming the consumers that would exceed new limits. Consumers
+// without a limit of their own do not count, since they could also be created under the new limits.
 func (s *Stream) findViolation(l api.StreamConsumerLimits) *api.Error {
 	var names []string
 	for _, c := range s.VisibleConsumers() {

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// Resume takes up, on the stream's goroutine, what was going on.
+// Resume restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
 func (s *Stream) Resume() {
 	if s.orphaned && s.Config().Retention == api.InterestRetention {
 		s.releaseDone()
@@ -68,7 +68,7 @@ func (s *Stream) RecoverConsumers() error {
 		return err
 	}
 	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); err != nil { // of a power cut, or it was in memory
+		if err := s.recoverConsumer(dir, n); err != nil { // lost in a power cut, or it was in memory
 			// What only a consumer in memory wanted may go. A file that cannot be read is
 			// no reason to remove messages.
 			s.orphaned = s.orphaned || errors.Is(err, errInMemory)

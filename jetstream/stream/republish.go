@@ -25,8 +25,7 @@ func newRepublish(r *api.RePublish) (*republish, error) {
 	return &republish{to: t, headersOnly: r.HeadersOnly}, nil
 }
 
-// send copies one message that has been stored; before is the last sequence
-// that its subject had.
+// send republishes one stored message; before is the previous sequence on its subject.
 func (r *republish) send(s *Stream, m *store.Record, before uint64) {
 	to, ok := r.to.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
@@ -42,8 +41,8 @@ func (r *republish) send(s *Stream, m *store.Record, before uint64) {
 	s.SendNow([]byte(to), nil, nil, append(header, "\r\n"...), payload)
 }
 
-// AppendStoredHeader appends a message's headers and, behind them, where it is
-// stored. [J-18]
+// AppendStoredHeader appends a message's headers, followed by its stream, subject, sequence and
+// timestamp. [J-18]
 func AppendStoredHeader(b []byte, stream string, m *store.Record) []byte {
 	if h := lifecycle.StripHeader(m.Header); len(h) > 2 {
 		b = append(b, h[:len(h)-2]...)

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A stream that is restored gets its messages before its goroutine runs: nobody else
-// knows it yet. Its limits are lifted meanwhile.
+// A stream is restored before its goroutine starts, while no other code can reach it. Its limits
+// are lifted during the restore.
 
 // uncommittedBytes is how much is restored between two commits.
 const uncommittedBytes = 16 << 20
@@ -39,14 +39,13 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 	return nil
 }
 
-// RemoveRestored removes a message that is dead.
+// RemoveRestored removes a restored message that the backup marks as deleted.
 func (s *Stream) RemoveRestored(seq uint64) error {
 	_, err := s.change().Remove(seq, false)
 	return err
 }
 
-// EndRestored ends the messages with the last sequence that the stream had, and has the
-// configuration's limits count.
+// EndRestored advances the stream to its original last sequence and reinstates its limits.
 func (s *Stream) EndRestored(last uint64) error {
 	if last > s.Messages.State().LastSeq {
 		if err := s.change().Skip(last + 1); err != nil {
@@ -61,7 +60,7 @@ func (s *Stream) EndRestored(last uint64) error {
 	return nil
 }
 
-// RestoreConsumer adds a consumer that goes on from a state.
+// RestoreConsumer adds a consumer with a saved state.
 func (s *Stream) RestoreConsumer(meta *layout.ConsumerMeta, st store.ConsumerState) error {
 	st.Clamp(max(s.last, meta.Start-min(meta.Start, 1)))
 	c, err := consumer.Restore(s, &s.consumerEnv, meta, st)

@@ -14,20 +14,20 @@ func (s *Stream) nobodyWants(subj []byte) bool {
 	return s.Config().Retention == api.InterestRetention && len(s.offline) == 0 && !s.byFilter.HasInterest(subj)
 }
 
-// keepsEverything reports whether everything is kept for a consumer that is offline: what it
-// needs is not known. [J-68]
+// keepsEverything reports whether an interest stream must keep all messages because a consumer is
+// offline and its interest is unknown. [J-68]
 func (s *Stream) keepsEverything() bool {
 	return len(s.offline) > 0 && s.Config().Retention == api.InterestRetention
 }
 
-// sharesMessages reports whether several consumers may want the same message: all of an
-// interest stream, of a work queue a worker and the copies. [J-27]
+// sharesMessages reports whether several consumers may need the same message: on an interest
+// stream, or on a work queue that is also mirrored or sourced. [J-27]
 func (s *Stream) sharesMessages() bool {
 	return s.Config().Retention == api.InterestRetention || s.isCopied()
 }
 
-// Release implements consumer.Stream: it removes a message that a consumer is through
-// with, if no other one needs it. [jetstream-api.md 8.7]
+// Release implements consumer.Stream: it removes a message that a consumer is done with, unless
+// another one needs it. [jetstream-api.md 8.7]
 func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 	if s.keepsEverything() {
 		return
@@ -48,8 +48,8 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 	s.remove(seq)
 }
 
-// dropEarly removes appended messages of an interest stream that have come before the
-// first one that any consumer is to deliver: nobody would ever acknowledge them.
+// dropEarly removes appended messages of an interest stream that precede every consumer's start
+// sequence: they would never be acknowledged.
 func (s *Stream) dropEarly(recs []store.Record) {
 	if s.Config().Retention != api.InterestRetention || s.keepsEverything() {
 		return
@@ -75,8 +75,9 @@ func (s *Stream) anyConsumer(is func(c *consumer.Consumer) bool) bool {
 	return false
 }
 
-// ReleaseAll looks again at the messages that a consumer wanted which is gone or wants
-// others now. From a work queue go those that only a copy has been waited for.
+// ReleaseAll removes the messages matching filters that are no longer needed, after a consumer was
+// deleted or changed its filters. A work queue removes only those that a worker has already
+// processed.
 func (s *Stream) ReleaseAll(filters []string) {
 	if s.Config().Retention == api.LimitsRetention || s.ending {
 		return
@@ -87,17 +88,16 @@ func (s *Stream) ReleaseAll(filters []string) {
 	})
 }
 
-// releaseDone removes what the consumers are through with: when a stream with limits
-// becomes one of interest, and when others have ended with the server. What none of them
-// wants stays: it may be there for a consumer that is still to be made. [J-12] [J-27]
+// releaseDone removes the messages that all interested consumers are done with. It runs when a
+// limits stream becomes an interest stream, and when in-memory consumers were lost in a restart.
+// Messages that no consumer matches stay, for consumers created later. [J-12] [J-27]
 func (s *Stream) releaseDone() {
 	s.dropUseless(nil, func(seq uint64, subj []byte) bool {
 		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Wants(subj) }) && !s.isNeeded(seq, subj)
 	})
 }
 
-// dropUseless looks at all messages that a filter matches, nil for any, and removes those
-// that are of no use any more.
+// dropUseless removes the messages matching f (nil for all) for which useless returns true.
 func (s *Stream) dropUseless(f *store.Filter, useless func(seq uint64, subj []byte) bool) {
 	before := s.Messages.State()
 	if s.keepsEverything() || before.Messages == 0 {
@@ -106,7 +106,7 @@ func (s *Stream) dropUseless(f *store.Filter, useless func(seq uint64, subj []by
 	var rec store.Record
 	for seq := before.FirstSeq; seq <= before.LastSeq; seq++ {
 		at, err := s.Messages.Next(f, seq, &rec)
-		if err != nil && at == 0 { // there is none, or the disk does not say
+		if err != nil && at == 0 { // no more messages, or a read error
 			break
 		}
 		if seq = at; err == nil && useless(seq, rec.Subject) {
@@ -116,8 +116,8 @@ func (s *Stream) dropUseless(f *store.Filter, useless func(seq uint64, subj []by
 	s.messagesRemoved(before)
 }
 
-// ReleaseCopied lets go of messages from one sequence up to another, which a copy
-// has without having acknowledged them here.
+// ReleaseCopied releases the messages in [from, to), which a mirror or source has stored but not
+// acknowledged.
 func (s *Stream) ReleaseCopied(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
@@ -134,8 +134,9 @@ func (s *Stream) ReleaseCopied(c *consumer.Consumer, from, to uint64) {
 	s.messagesRemoved(before)
 }
 
-// releaseCopied is ReleaseAll when a copy has ended. If a work queue has no workers, the
-// jobs go that another copy has: for that one alone they would have gone before.
+// releaseCopied is ReleaseAll for a deleted sourcing consumer. A work queue without workers also
+// removes the messages that another sourcing consumer is done with, as it would have with that one
+// alone.
 func (s *Stream) releaseCopied(filters []string) {
 	list := s.SortedConsumers()
 	if s.Config().Retention != api.WorkQueueRetention || s.ending || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
@@ -147,10 +148,10 @@ func (s *Stream) releaseCopied(filters []string) {
 	})
 }
 
-// isCopied reports whether other streams copy this one by consumers of its own.
+// isCopied reports whether the stream has sourcing consumers.
 func (s *Stream) isCopied() bool { return s.feeds > 0 }
 
-// isProcessed reports whether a worker is through with a message of a work queue.
+// isProcessed reports whether a worker is done with a message of a work queue.
 func (s *Stream) isProcessed(seq uint64, subj []byte) bool {
 	return slices.ContainsFunc(s.VisibleConsumers(), func(c *consumer.Consumer) bool {
 		return !c.Config().Sourcing && c.IsDone(seq, subj)

@@ -18,7 +18,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// schedule is a message that makes others. [J-100] [jetstream-api.md 8.10]
+// schedule is a stored message that publishes others at set times. [J-100] [jetstream-api.md 8.10]
 type schedule struct {
 	subject string
 	seq     uint64 // of the message
@@ -28,11 +28,11 @@ type schedule struct {
 	memory  store.Consumer // keeps the next time of one that recurs; nil for others
 }
 
-// memoryPrefix begins the names of what schedules keep. The sequence of the schedule
-// is behind it.
+// memoryPrefix, followed by a schedule's sequence, names the consumer state that holds its next
+// time.
 const memoryPrefix = "$schedule "
 
-// scheduleStep is how long a schedule rests at least before it fires.
+// scheduleStep is the minimum delay before a schedule fires.
 const scheduleStep = 250 * time.Millisecond
 
 // checkSchedule checks a schedule, or the end of one.
@@ -74,8 +74,8 @@ func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// checkScheduleSubjects checks where a schedule's messages go, and whose text they
-// have: each subject by itself first, then whether the stream has it. [J-100]
+// checkScheduleSubjects checks a schedule's target and source: first that each is valid, then that
+// the stream has it. [J-100]
 func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Error {
 	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
 	copies := h.ScheduleSource != nil
@@ -129,11 +129,10 @@ func (s *Stream) noteSchedule(r *store.Record) {
 	}
 }
 
-// endSchedule removes a schedule, whose last message this server made or a
-// client has sent.
+// endSchedule removes a schedule after its last firing, or when a client cancels it.
 func (s *Stream) endSchedule(subj string) {
 	s.forgetSchedule(subj)
-	_, _ = s.change().Purge(store.Purge{Filter: subj}) // the commit says what is wrong
+	_, _ = s.change().Purge(store.Purge{Filter: subj}) // the commit reports any error
 	for _, c := range s.consumers {
 		c.Recount()
 	}
@@ -158,7 +157,7 @@ func (s *Stream) forgetSchedule(subj string) {
 func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers.Publish) {
 	when, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone)
 	if err != nil {
-		return // stored by a server that knows more
+		return // stored by a server that knows more patterns
 	}
 	sc := &schedule{subject: subj, seq: seq, when: when}
 	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
@@ -177,9 +176,9 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 	s.wakeSchedule(sc, at)
 }
 
-// findNextTime returns the next time of a schedule that recurs: the one that was kept, or
-// at. What other servers have stored keeps none: there the last message that the
-// schedule has made tells, and without one it goes on from now.
+// findNextTime returns the next time of a recurring schedule: the stored one if any, otherwise at.
+// Schedules taken over from other servers have none stored. If at has passed, they take it from the
+// last message they produced, or else continue from now.
 func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
 	var err error
 	if sc.memory, err = s.Messages.Consumer(memoryPrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
@@ -212,13 +211,13 @@ func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
 	}
 }
 
-// wakeSchedule has a schedule fire at a time of day.
+// wakeSchedule arms a schedule's timer for a wall-clock time.
 func (s *Stream) wakeSchedule(sc *schedule, at time.Time) {
 	sc.at = at
 	s.clock.Set(&sc.timer, max(s.clock.Until(at), s.clock.Now()+int64(scheduleStep)))
 }
 
-// fireSchedule makes the message of a schedule.
+// fireSchedule stores the message that a schedule produces.
 func (s *Stream) fireSchedule(sc *schedule) {
 	if s.schedules[sc.subject] != sc {
 		return
@@ -261,8 +260,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	s.append()
 }
 
-// rewindSchedules takes the schedules back to those that the store has, after a commit that
-// was undone.
+// rewindSchedules reloads the schedules from the store after a commit was rolled back.
 func (s *Stream) rewindSchedules() {
 	if !s.replanned {
 		return
@@ -274,8 +272,7 @@ func (s *Stream) rewindSchedules() {
 	s.recoverSchedules()
 }
 
-// recoverSchedules takes up the schedules that are stored. Times that have
-// passed meanwhile make one message together.
+// recoverSchedules loads the stored schedules. One that missed several times fires once.
 func (s *Stream) recoverSchedules() {
 	if !s.Config().AllowMsgSchedules {
 		return

@@ -7,8 +7,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/entry"
 )
 
-// What a stream with copies says waits for what it rests on: another leader may not know of
-// it. With one copy everything leaves at once, and answers after the commit.
+// A replicated stream holds back outgoing messages until the changes they depend on are agreed on,
+// because a new leader might not have those changes. An unreplicated stream sends at once, and
+// replies after the commit.
 
 // isShared reports whether turns are agreed on with other copies.
 func (s *Stream) isShared() bool {
@@ -16,7 +17,7 @@ func (s *Stream) isShared() bool {
 	return !alone
 }
 
-// isAhead reports whether the stream has changed, and others have not agreed to all of it.
+// isAhead reports whether the stream has changes that are not agreed on yet.
 func (s *Stream) isAhead() bool {
 	return s.isShared() && (s.changed || len(s.notes) > 0 || s.agreed < s.index || s.appended < len(s.recs))
 }
@@ -26,7 +27,7 @@ func (s *Stream) SendNow(subj, reply, deliver, header, payload []byte) bool {
 	return s.publisher.PublishAs(s.Env.Account, subj, reply, deliver, header, payload)
 }
 
-// Send implements consumer.Stream: a message does not overtake what waits.
+// Send implements consumer.Stream. The message never overtakes queued effects.
 func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
 	if !s.isShared() || len(s.effects)+len(s.waiting) == 0 {
 		return s.SendNow(subj, reply, deliver, header, payload)
@@ -34,8 +35,8 @@ func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
 	return s.sendLater(subj, reply, deliver, header, payload)
 }
 
-// Deliver implements consumer.Stream. A delivery that counts leaves when others know of it:
-// so no message is delivered more often than it may be.
+// Deliver implements consumer.Stream. A delivery that counts against max_deliver is sent only once
+// it is agreed on, so that a new leader cannot exceed the limit.
 func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []byte) bool {
 	if !counts || !s.isShared() {
 		return s.SendNow(subj, reply, deliver, header, payload)
@@ -43,8 +44,8 @@ func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []by
 	return s.sendLater(subj, reply, deliver, header, payload)
 }
 
-// sendLater publishes a message when this turn is agreed on. It reports whether anybody would
-// get it now.
+// sendLater publishes a message when this turn is agreed on. It reports whether the subject has
+// interest now.
 func (s *Stream) sendLater(subj, reply, deliver, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false
@@ -54,7 +55,7 @@ func (s *Stream) sendLater(subj, reply, deliver, header, payload []byte) bool {
 	return true
 }
 
-// Advise publishes an event of the stream's own, from its goroutine.
+// Advise publishes an advisory. Call it on the stream's goroutine.
 func (s *Stream) Advise(subj, typ string, body func(advisory.Event) any) {
 	publish := func(err error) {
 		if err != nil {
@@ -71,7 +72,7 @@ func (s *Stream) Advise(subj, typ string, body func(advisory.Event) any) {
 	publish(nil)
 }
 
-// commitDeliveries ends a turn anew if something waits for what consumers have delivered.
+// commitDeliveries commits again if consumers of a replicated stream have queued deliveries.
 func (s *Stream) commitDeliveries() {
 	if len(s.effects) > 0 && s.isShared() {
 		s.must = true

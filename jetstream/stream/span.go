@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// rememberSpan puts the span of this stream into the header block of a message that is
-// exported, where that of the server before has been. What becomes of the message later
-// belongs to it, also after a restart and in a mirror. [O-46]
+// rememberSpan replaces the previous server's span in an exported message's header with the
+// stream's. Later lifecycle events become its children, also after a restart and in a mirror.
+// [O-46]
 func rememberSpan(it *item, hdr []byte) []byte {
 	e := it.trace.Export()
 	if e == nil {
@@ -22,7 +22,7 @@ func rememberSpan(it *item, hdr []byte) []byte {
 	return protocol.AppendWithHeader(nil, hdr, trace.ParentHeader, a.String())
 }
 
-// exportLife has what became of a message exported, if the message was. [otel.md 10]
+// exportLife exports a lifecycle event as a span, if the message itself was exported. [otel.md 10]
 func (s *Stream) exportLife(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
 	value := protocol.HeaderValue(m.Header, trace.ParentHeader)
 	if len(value) == 0 {

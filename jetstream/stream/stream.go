@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Stream is one stream. Its goroutine runs loop; see Work for who else does.
+// Stream is one stream. Its turns run in loop, or in Work on a client's goroutine.
 type Stream struct {
 	// Immutable after construction.
 	Env     *Env
@@ -29,18 +29,18 @@ type Stream struct {
 	quoted  []byte // the name as JSON
 	Dir     string // of a file stream; "" for a memory stream
 	Created time.Time
-	Copied  bool // there are other copies, or shall be
-	// Identity is that of a new store, which the copies of a stream have in common; 0 makes one.
+	Copied  bool // the stream is replicated, or about to be
+	// Identity is given to a new store, and is the same on all copies; 0 generates one.
 	Identity uint64
 	inbox    *inbox
 	quit     chan struct{} // closed to end the loop
 	done     chan struct{} // closed when it has ended
 	Messages store.Stream
 	log      entry.Log // immutable once the store is open
-	// events are what the group of a stream with copies tells, nil for one without; immutable
+	// events are callbacks from the stream's Raft group, nil if it has none. The field is immutable
 	// once the goroutine runs.
 	events *queue.Queue[func()]
-	giveUp func(error) // of a stream with copies: it cannot go on leading
+	giveUp func(error) // makes a replicated stream step down
 
 	config      atomic.Pointer[api.StreamConfig] // immutable once stored
 	failed      atomic.Pointer[error]            // why the stream is read only, nil if it is not
@@ -55,8 +55,8 @@ type Stream struct {
 
 	busy sync.Mutex // held by whoever runs a turn, and so owns all below
 
-	// Group is the group of the copies, as it is saved with the configuration: "" until that is on
-	// disk. It may be set before the goroutine runs.
+	// Group names the stream's Raft group as saved with the configuration: "" until that is on disk.
+	// It may be set before the goroutine runs.
 	Group string
 
 	publisher *core.Publisher
@@ -79,7 +79,7 @@ type Stream struct {
 	// agreedConfig is the configuration that all copies have, or are to have.
 	agreedConfig *api.StreamConfig
 	offline      map[string]string // file names of consumers that cannot be opened, and why; immutable
-	orphaned     bool              // consumers have ended with the server before, which may have kept messages
+	orphaned     bool              // a restart lost consumers that may have retained messages
 	ending       bool              // the stream is being deleted
 	consumerEnv  consumer.Env      // of the consumers; immutable once the store is open
 	originEnv    origin.Env        // of the origins; immutable once the store is open
@@ -119,8 +119,8 @@ func (s *Stream) loop() {
 	s.closeBatches()
 }
 
-// awaitWork returns with busy held when there is something to do, and false when the
-// stream ends: nobody gets busy any more then.
+// awaitWork waits for work and locks busy. It returns false when the stream is to stop; busy then
+// stays locked for good.
 func (s *Stream) awaitWork() bool {
 	select {
 	case <-s.inbox.ready:
@@ -135,8 +135,7 @@ func (s *Stream) awaitWork() bool {
 	return true
 }
 
-// endTurn ends a turn: what it has to say leaves, busy is free, and the goroutine
-// will look again when there is more to do.
+// endTurn flushes what the turn has sent, arranges the next wake-up and unlocks busy.
 func (s *Stream) endTurn() {
 	s.publisher.EndBatch()
 	if len(s.runnable) > 0 {
@@ -149,10 +148,9 @@ func (s *Stream) endTurn() {
 	s.busy.Unlock()
 }
 
-// Work implements core.Worker: a client that has brought few messages, to a
-// stream that has nothing else to do, has them stored on its own goroutine.
-// Waking another one takes longer than all of the rest. What would make the
-// client wait for a disk, or for others, is left to the stream's goroutine.
+// Work implements core.Worker: it runs a turn on the goroutine of a client that has published a few
+// messages to an idle stream, which is faster than waking the stream's own. A turn that would make
+// the client wait for the disk or for other work is left to the stream's goroutine.
 func (s *Stream) Work() {
 	if !s.busy.TryLock() {
 		s.inbox.signal()
@@ -177,8 +175,7 @@ func (s *Stream) Work() {
 	s.endTurn()
 }
 
-// runEvents does what the group of a stream with copies has told, which goes before all that
-// clients want.
+// runEvents runs the callbacks queued by the stream's Raft group. They come before the inbox.
 func (s *Stream) runEvents() {
 	if s.events == nil {
 		return
@@ -188,7 +185,7 @@ func (s *Stream) runEvents() {
 	}
 }
 
-// runLeftEvents is runEvents for Work. It reports whether there is nothing that is the goroutine's.
+// runLeftEvents is runEvents for Work. It reports whether Work may go on to run a turn.
 func (s *Stream) runLeftEvents() bool {
 	if s.events == nil {
 		return true
@@ -200,9 +197,9 @@ func (s *Stream) runLeftEvents() bool {
 	return ok && !s.must && !s.pause.Active() && !s.drain.IsWanted() // else isStuck has to decide
 }
 
-// isStuck reports whether a stream with copies must not begin a turn: the one before could not be proposed
-// yet, or something needs a moment in which all is agreed on. That is a copy that waits for the state,
-// the store's upkeep, or its next segment. Meanwhile the inbox fills, and publishers hear of it.
+// isStuck reports whether a replicated stream must not begin a turn: the previous one could not be
+// proposed yet, or a follower waiting for the state, the store's upkeep or its next segment needs all
+// turns to be agreed on. Meanwhile the inbox is not read, so it fills and publishers are refused.
 func (s *Stream) isStuck() bool {
 	if s.events == nil {
 		return false
@@ -234,14 +231,13 @@ func (s *Stream) turnBytes() int {
 	return entry.TurnBytes
 }
 
-// What a client's goroutine delivers at most of what it has brought.
+// Limits on the deliveries that Work makes on a client's goroutine.
 const (
 	fewConsumers  = 4
 	fewDeliveries = 16
 )
 
-// turn handles the items that were taken, makes the result durable and sends the
-// answers.
+// runTurn handles the items taken from the inbox, commits the result and sends the replies.
 func (s *Stream) turn() {
 	s.clock.Advance()
 	size := 0
@@ -259,8 +255,8 @@ func (s *Stream) turn() {
 	s.commitTurn()
 }
 
-// commitBytes is how much one commit takes, about: behind a slow disk more may
-// wait than should be in memory twice.
+// commitBytes roughly bounds one commit. Behind a slow disk, the inbox can hold more than should be
+// in memory twice.
 const commitBytes = 8 << 20
 
 // commitTurn makes durable what was done so far, and sends the answers.
@@ -274,11 +270,11 @@ func (s *Stream) commitTurn() {
 	s.recs, s.owners, s.appended = s.recs[:0], s.owners[:0], 0
 }
 
-// handle sorts one item to whoever knows what to do with it.
+// handle dispatches one item by its kind.
 func (s *Stream) handle(it *item) {
 	switch it.kind {
 	case itemPublish:
-		if !s.isLeading() { // it came before, and whoever sent it tries again
+		if !s.isLeading() { // queued before the leader changed; the client retries
 			s.finishTraced(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
 			return
 		}
@@ -288,7 +284,7 @@ func (s *Stream) handle(it *item) {
 		it.origin.Handle(&origin.Message{Attempt: it.attempt, Answer: it.answer, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 		return
 	}
-	s.append() // what came before has happened before
+	s.append() // the item must see earlier publishes
 	switch it.kind {
 	case itemConsumer:
 		it.consumer.Handle(consumer.Message{Kind: it.message, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
@@ -297,8 +293,7 @@ func (s *Stream) handle(it *item) {
 	}
 }
 
-// deliver has each consumer that may have something to deliver send up to budget
-// messages.
+// deliver lets each runnable consumer deliver up to budget messages.
 func (s *Stream) deliver(budget int) {
 	list := s.runnable
 	s.runnable = s.resting[:0]
@@ -316,7 +311,7 @@ func (s *Stream) deliver(budget int) {
 // and the inbox have their turn.
 const deliveryBudget = 256
 
-// Wake implements consumer.Stream: it has a consumer deliver at the end of this turn or the next.
+// Wake implements consumer.Stream: it schedules a consumer to deliver in this turn or the next.
 func (s *Stream) Wake(c *consumer.Consumer) {
 	if !c.Runnable && !c.Closed() {
 		c.Runnable = true
@@ -324,7 +319,7 @@ func (s *Stream) Wake(c *consumer.Consumer) {
 	}
 }
 
-// tidy frees the memory of a burst that is over.
+// shrink frees the memory left over from a burst.
 func (s *Stream) tidy() {
 	if !s.busy.TryLock() {
 		return
@@ -337,7 +332,7 @@ func (s *Stream) tidy() {
 	}
 }
 
-// countUsage counts for the account how much is stored.
+// countUsage reports the change in stored bytes to the account.
 func (s *Stream) countUsage() {
 	s.uncounted = 0
 	n := int64(s.Messages.State().Bytes)
@@ -346,8 +341,8 @@ func (s *Stream) countUsage() {
 	}
 }
 
-// Call runs fn on the stream's goroutine and returns when what it changed is
-// durable. Errors: errStreamGone when the stream ends first; the commit's.
+// Call runs fn on the stream's goroutine and returns when its changes are durable. It returns
+// ErrNotLeader on a follower, ErrStreamGone if the stream stops first, or the commit's error.
 func (s *Stream) Call(fn func()) error {
 	return s.Read(func() {
 		s.must = true
@@ -370,7 +365,7 @@ func (s *Stream) Read(fn func()) error {
 	return err
 }
 
-// Inspect is call for what changes nothing: it works on a stream that is read only.
+// Inspect is like Call for an fn that changes nothing. It also works on a read-only stream.
 func (s *Stream) Inspect(fn func()) error {
 	if err := s.RunThen(fn, nil); errors.Is(err, ErrStreamGone) {
 		return err
@@ -378,8 +373,8 @@ func (s *Stream) Inspect(fn func()) error {
 	return nil
 }
 
-// RunThen runs fn on the stream's goroutine and returns the error of the turn. Without
-// one it calls tell there before anything else happens on the stream.
+// RunThen runs fn on the stream's goroutine and returns the turn's error. On success it first calls
+// then, if not nil, on that goroutine before the stream does anything else.
 func (s *Stream) RunThen(fn, tell func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(item{kind: itemCall, call: func() {
@@ -413,5 +408,5 @@ func (s *Stream) Now() int64 { return s.clock.Now() }
 // Quit returns a channel that is closed when the stream is to end.
 func (s *Stream) Quit() <-chan struct{} { return s.quit }
 
-// ReturnQuota subtracts from the account what the stream has counted.
+// ReturnQuota subtracts the stream's bytes from the account's usage.
 func (s *Stream) ReturnQuota() { s.Env.Host.AddUsage(s.Config().Storage, -s.used.Swap(0)) }

@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// rememberTrace puts where the message's trace goes into its header block, if
-// that is in the stream's own account.
+// rememberTrace adds the trace destination to a message's header block, if the destination is in
+// the stream's account.
 func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
 	if !s.Env.Lifecycle || p.item == nil || p.item.trace == nil {
 		return hdr
@@ -20,10 +20,10 @@ func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
 	return protocol.AppendWithHeader(nil, hdr, lifecycle.Header, r.Dest())
 }
 
-// TraceMessage reports what became of a message, if the server is to: consumer and
-// deliveries are empty where no consumer has a part in it.
+// TraceMessage reports a lifecycle event of a message, if lifecycle tracing is on. consumer and
+// deliveries are zero for events without a consumer.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
-	at := s.clock.Now() // what is told later happened now
+	at := s.clock.Now() // the event keeps this time even if it is sent later
 	if s.Env.Lifecycle && s.isAhead() {
 		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
 		kept.SetBody(m.Subject, m.Header, m.Payload)
@@ -45,8 +45,7 @@ func (s *Stream) reportLife(what string, at int64, m *store.Record, consumer str
 	}
 }
 
-// TraceSeq is TraceMessage for a message that has to be read, told when the turn is
-// durable.
+// TraceSeq is like TraceMessage, but loads the message and reports it once the turn is durable.
 func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries uint64) {
 	s.countEnded(typ, seq, consumer)
 	if !s.Env.Lifecycle {

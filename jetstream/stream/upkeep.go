@@ -10,28 +10,28 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// What nobody reads for years may rot unseen, until its copy elsewhere is gone as well.
-// So the server reads all messages on disk once in a while, and whatever of them is
-// damaged is reported like what a reader finds. [J-66] [J-129]
+// Messages that are not read for years can be damaged unnoticed, until the other copies are lost
+// too. So the server periodically reads all messages on disk, and reports damage as it does for any
+// other read. [J-66] [J-129]
 
 const (
 	scrubEvery = 7 * 24 * time.Hour // from the end of one pass to the next
 	scrubDelay = time.Hour          // after the start
 )
 
-// ScrubBytes is how much is read at each look of upkeep, over all streams.
+// ScrubBytes is how much is read per upkeep tick, over all streams.
 const ScrubBytes = 1 << 20
 
-// scrub is how far a stream has been read through. It belongs to upkeep.
+// scrub is the progress of a stream's scrub. It is owned by upkeep.
 type scrub struct {
-	due  time.Time // the next pass, zero before the first look
+	due  time.Time // the next pass, zero before the first tick
 	next uint64    // sequence
-	told int       // lost messages that were told of
-	seen time.Time // when there were more than that, for other copies to heal
+	told int       // lost messages already reported
+	seen time.Time // when more were found, which other copies may still heal
 	last store.Record
 }
 
-// Scrub reads on, at most about budget bytes, and returns how many it read.
+// Scrub continues the scrub for about budget bytes and returns how many it read.
 func (s *Stream) Scrub(budget int) int {
 	c, now := &s.scrubbing, time.Now()
 	if c.due.IsZero() {
@@ -81,13 +81,13 @@ func (s *Stream) ReportLost() {
 	}})
 }
 
-// maintainBytes is how much is copied per look and stream.
+// maintainBytes is how much one stream may compact per upkeep tick.
 const maintainBytes = 4 << 20
 
 // Sync syncs what has been acknowledged.
 func (s *Stream) Sync() { s.noteUpkeep(s.Messages.Sync()) }
 
-// Maintain frees memory, and has the store do what it has postponed.
+// Maintain frees memory and runs the store's deferred work.
 func (s *Stream) Maintain() {
 	s.tidy()
 	_, err := s.Messages.Maintain(maintainBytes)
@@ -97,15 +97,15 @@ func (s *Stream) Maintain() {
 	}
 }
 
-// noteUpkeep notes what went wrong beside the stream. A full disk is nothing wrong
-// yet, nor are descriptors that ran out: there may be some again the next time. [J-70]
+// noteUpkeep makes the stream read only after an error in background work. A full disk and a lack
+// of file descriptors do not count, since both may pass. [J-70]
 func (s *Stream) noteUpkeep(err error) {
 	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.Short(err) && !s.stopping.Load() {
 		s.fail(err)
 	}
 }
 
-// logFailure logs the error of what nobody waits for.
+// logFailure logs an error that has no caller to return to.
 func (s *Stream) logFailure(err error) {
 	if err != nil {
 		s.Env.Log.Debugf("JetStream stream '%s > %s': %v", s.Env.Account.Name(), s.Name, err)
