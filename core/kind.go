@@ -2,8 +2,8 @@ package core
 
 import "github.com/midge-nats/midge/trace"
 
-// Kind is what a publisher or the holder of a subscription is. Comparisons of kinds are
-// made here and in audience.go only; elsewhere behaviour is data.
+// Kind is the type of a publisher or of a subscription's holder. Kinds are compared only here and
+// in audience.go; elsewhere behaviour is data.
 type Kind uint8
 
 // The kinds. A leafnode connection is a hub's or a spoke's by the side this
@@ -58,3 +58,14 @@ func (k Kind) IsRoute() bool { return k == KindRoute }
 
 // IsGateway reports whether the peer is a server of another cluster.
 func (k Kind) IsGateway() bool { return k == KindGateway }
+
+// Links are counted in these groups; hubs and spokes share one.
+const (
+	routeLinks = iota
+	gatewayLinks
+	leafnodeLinks
+	linkGroups
+)
+
+// linkGroup returns the group that a kind of link belongs to.
+func (k Kind) linkGroup() int { return min(int(k-KindRoute), leafnodeLinks) }

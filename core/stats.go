@@ -44,17 +44,6 @@ type batchStats struct {
 	unwanted int64 // messages that nobody was interested in
 }
 
-// The groups of links with separate figures: both sides of leafnodes are one.
-const (
-	routeLinks = iota
-	gatewayLinks
-	leafnodeLinks
-	linkGroups
-)
-
-// linkGroup returns the group that a kind of link belongs to.
-func (k Kind) linkGroup() int { return min(int(k-KindRoute), leafnodeLinks) }
-
 // commitStats adds the account's part of a batch to the totals and starts anew.
 func (l *accountState) commitStats(p *Publisher) {
 	st := &l.stats
