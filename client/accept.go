@@ -33,8 +33,8 @@ func (s *Server) Serve(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// Refuse sends INFO and an error and ends the socket: the server is full. Where TLS
-// comes first nothing can be said yet.
+// Refuse sends INFO and an error and closes the socket, for example when the server is full. With
+// handshake_first nothing can be sent before closing.
 func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c := s.newConn(nc)
 	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst {
@@ -52,7 +52,7 @@ type handshakeError struct{ error }
 // Unwrap returns what went wrong.
 func (e handshakeError) Unwrap() error { return e.error }
 
-// startTransport sends INFO and has TLS started, in the order that the settings say.
+// startTransport sends INFO and does the TLS handshake, in the configured order.
 func (c *Conn) startTransport(nc net.Conn) error {
 	s := c.server.Settings()
 	if s.TLS == nil {
@@ -71,7 +71,7 @@ func (c *Conn) startTransport(nc net.Conn) error {
 			}
 			return c.sendInfo(tc)
 		}
-		nc = c.conn.Transport() // with what it said already
+		nc = c.conn.Transport() // includes the bytes already peeked
 	}
 	if err := c.sendInfo(nc); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (c *Conn) waitForTLS(nc net.Conn, fallback time.Duration) (net.Conn, error)
 	case isTLS:
 		return peeked, nil
 	}
-	c.conn.SetTransport(peeked) // it speaks already, and not TLS
+	c.conn.SetTransport(peeked) // the client has sent plain text
 	return nil, nil
 }
 
@@ -124,8 +124,7 @@ func (c *Conn) handshake(nc net.Conn, s *Settings) (net.Conn, error) {
 	return tc, nil
 }
 
-// sendInfo writes INFO before the connection is served, so nothing can be in
-// its way.
+// sendInfo writes INFO directly: the connection is not served yet, so nothing is queued before it.
 func (c *Conn) sendInfo(nc net.Conn) error {
 	info := c.newInfo()
 	defer info.free()

@@ -49,8 +49,7 @@ func (s *Server) newConn(nc net.Conn) *Conn {
 	return c
 }
 
-// applyLimits makes settings and grant count together: the smaller limit of
-// user, account and server.
+// applyLimits applies the smallest of the user's, the account's and the server's limits.
 func (c *Conn) applyLimits(s *Settings) {
 	subs := s.MaxSubs
 	payload := s.MaxPayload
@@ -104,11 +103,11 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return c.handleConnect(p.Arg)
 	case protocol.OpErr:
 		return protocol.ErrClientError
-	case protocol.OpInfo: // means nothing, but has to be one
+	case protocol.OpInfo: // ignored, but it must parse
 		_, err := protocol.ParseInfo(p.Arg)
 		return err
 	}
-	return nil // +OK of a client means nothing
+	return nil // +OK from a client is ignored
 }
 
 // handlePing answers PING. After the first one a client of protocol 1 also gets an INFO
@@ -129,7 +128,7 @@ func (c *Conn) handlePing() {
 	c.conn.Reply(info.text())
 }
 
-// Closed stops what waits for the connection.
+// Closed implements core.Peer: it stops the auth timer and forgets the client.
 func (c *Conn) Closed(protocol.CloseReason) {
 	stopTimer(&c.authTimer)
 	c.server.conns.Delete(c.conn.ID())

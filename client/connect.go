@@ -21,8 +21,7 @@ func (c *Conn) expectConnect() {
 	}
 }
 
-// admitDefault binds a client that says nothing about itself: to the global
-// account, or to the user that the configuration has for such clients.
+// admitDefault binds a client that sent no CONNECT to the global account, or to the no_auth_user.
 func (c *Conn) admitDefault() error {
 	o := protocol.DefaultConnect()
 	if err := c.admit(&o); err != nil {
@@ -51,7 +50,7 @@ func (c *Conn) admit(o *protocol.Connect) error {
 	return nil
 }
 
-// describe names who failed to authenticate, for the log.
+// describe names the user who failed to authenticate, for the log.
 func describe(o *protocol.Connect) string {
 	switch {
 	case o.NKey != "":
@@ -101,9 +100,9 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// parseConnect reads what CONNECT says on a goroutine of its own. encoding/json
-// wants a stack of 8 KiB: the client's own would keep that, with half of it
-// enough for all the rest, and most clients say nothing for most of their time.
+// parseConnect parses CONNECT on a separate goroutine. encoding/json grows the stack to 8 KiB,
+// twice what the read loop otherwise needs, and the goroutines of mostly idle clients would keep
+// it.
 func (c *Conn) parseConnect(arg []byte) (o *protocol.Connect, err error) {
 	done := make(chan struct{})
 	c.server.broker.Go("connect", func() {
@@ -124,7 +123,7 @@ func (c *Conn) replyOK() {
 	}
 }
 
-// Regrant replaces what the user of a live connection may do, after a reload.
+// Regrant replaces the permissions and limits of a live connection, after a reload.
 func (c *Conn) Regrant(g *core.Grant) {
 	c.conn.Regrant(g)
 	c.applyLimits(c.server.Settings())

@@ -6,9 +6,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// logRefused logs what was wrong with what a client sent: the client does not always
-// get the error, and the reason for which its connection ends does not have it either.
-// [C-14]
+// logRefused logs input that the parser refused. The client does not always get the error, and the
+// close reason does not include it. [C-14]
 func (c *Conn) logRefused(err error, p *protocol.Parser) {
 	log := c.server.broker.Log()
 	switch {

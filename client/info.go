@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// infoLine is an INFO and the memory that its line is written in. Both are lent: each
-// client is sent two when it comes, and thousands may come at once.
+// infoLine is an INFO and the buffer for its line. It is pooled: each client is sent two on
+// connecting, and thousands may connect at once.
 type infoLine struct {
 	protocol.Info
 	line []byte
@@ -15,7 +15,7 @@ type infoLine struct {
 
 var infos = sync.Pool{New: func() any { return new(infoLine) }}
 
-// newInfo lends the server's INFO for this client.
+// newInfo returns the server's INFO for this client. The caller must free it.
 func (c *Conn) newInfo() *infoLine {
 	s := c.server.Settings()
 	i := infos.Get().(*infoLine)
@@ -35,11 +35,11 @@ func (c *Conn) newInfo() *infoLine {
 	return i
 }
 
-// text returns the line to send, which is lent like the rest.
+// text returns the line to send, which is valid until free.
 func (i *infoLine) text() []byte {
 	i.line = i.Append(i.line[:0])
 	return i.line
 }
 
-// free takes an INFO back; nothing may use it or its line afterwards.
+// free returns the INFO to the pool; neither it nor its line may be used afterwards.
 func (i *infoLine) free() { infos.Put(i) }

@@ -10,10 +10,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// publish processes PUB and HPUB. A pedantic client gets an error for an invalid subject before
-// anything else, and as it sent it. [P-10] Whether a message is traced is decided before
-// anything else is done with it: a refused publish is traced, and one that may not be traced is
-// not even counted. [T-53]
+// publish processes PUB and HPUB. A pedantic client first gets an error for an invalid subject, as
+// sent. [P-10] Tracing is decided before all other checks: a refused publish is traced, and one
+// with a forbidden trace destination is not even counted. [T-53]
 func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if c.pedantic && !subject.ValidLiteral(p.Subject) {
 		c.conn.ReplyErr(protocol.ErrInvalidPublishSubject)
@@ -53,13 +52,13 @@ func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 	}
 	c.replyOK()
 	if !pub.Publish(m) && len(m.Reply) > 0 && c.noResponders {
-		c.noRespondersFor(m)
+		c.sendNoResponders(m)
 	}
 	return nil
 }
 
-// applyMappings applies the account's mappings and reports whether the message is lost
-// by them. [A-15] [T-24]
+// applyMappings applies the account's mappings and reports whether they discard the message.
+// [T-24]
 func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (lost bool) {
 	to, matched, lost := maps.Map(c.scratch[:0], m.Subject)
 	if !matched {

@@ -19,8 +19,8 @@ type Server struct {
 	conns      sync.Map // the open clients, as *Conn by their connection's number
 }
 
-// NewServer makes the client side of a server. info fills in the INFO of
-// this moment, system the account whose users may publish to $NRG subjects.
+// NewServer makes the client side of a server. info fills in the current INFO; system returns the
+// account whose users may publish to $NRG subjects.
 func NewServer(b *core.Broker, auth core.Authenticator, info func(*protocol.Info), system func() *core.Account, s *Settings) *Server {
 	srv := &Server{broker: b, auth: auth, info: info, system: system}
 	srv.settings.Store(s)
@@ -31,17 +31,17 @@ func NewServer(b *core.Broker, auth core.Authenticator, info func(*protocol.Info
 // Settings returns the settings in force.
 func (s *Server) Settings() *Settings { return s.settings.Load() }
 
-// Apply makes new settings count: limits and pings at once for every client,
-// the rest for those to come. [C-18]
+// Apply installs new settings. Limits and pings change at once for every client, the rest only for
+// new ones. [C-18]
 func (s *Server) Apply(next *Settings) {
 	s.settings.Store(next)
 	s.broker.SetProtocolLog(next.ProtocolLog)
 	s.eachConn(func(c *Conn) { c.applyLimits(next) })
 }
 
-// SendInfo sends the INFO of this moment to every client that takes later
-// ones: its URLs changed, or lame duck mode began. Whoever is still connecting expects
-// PONG and nothing else, and hears all of it then. [P-27]
+// SendInfo sends the current INFO to every client that accepts asynchronous ones, after the URLs
+// changed or lame duck mode began. Clients that are still connecting expect only PONG, and get the
+// INFO after it. [P-27]
 func (s *Server) SendInfo() {
 	s.eachConn(func(c *Conn) {
 		if o := c.conn.Connect(); o != nil && o.Protocol >= 1 && c.ponged.Load() {
@@ -52,7 +52,8 @@ func (s *Server) SendInfo() {
 	})
 }
 
-// SendLameDuck asks one client to go elsewhere, and reports whether it is here. [M-14]
+// SendLameDuck asks one client to reconnect elsewhere, and reports whether it is connected here.
+// [M-14]
 func (s *Server) SendLameDuck(id uint64) bool {
 	found, ok := s.conns.Load(id)
 	if !ok {

@@ -16,14 +16,14 @@ type Settings struct {
 	MaxSubs        int   // subscriptions of one connection; 0 for any number
 	MaxSubTokens   int   // tokens of one subscription's subject; 0 for any number
 	WriteDeadline  time.Duration
-	RetryWrites    bool // who takes something in time stays
+	RetryWrites    bool // keep a client whose writes time out but make progress
 	PingInterval   time.Duration
 	PingMax        int  // unanswered PINGs
 	NoEarlyPing    bool // leave out the short first ping
 	NoHeaders      bool // headers are not supported at all
 	AuthRequired   bool // CONNECT must bring credentials
 	DefaultUser    bool // there is a no_auth_user
-	Open           bool // who has no credentials comes in, although INFO asks for some
+	Open           bool // clients without credentials are admitted, although INFO asks for them
 	AuthTimeout    time.Duration
 	Nonce          bool // INFO carries a nonce to sign
 	TLS            *tls.Config

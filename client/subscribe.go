@@ -22,8 +22,7 @@ func (c *Conn) subscribe(p *protocol.Parser) error {
 	return nil
 }
 
-// unsubscribe processes UNSUB. A count that is no number removes at once, as
-// none does. [P-14]
+// unsubscribe processes UNSUB. A malformed count unsubscribes at once, like a missing one. [P-14]
 func (c *Conn) unsubscribe(p *protocol.Parser) error {
 	limit := uint64(0)
 	if p.HasMax && p.Max > 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// startTrace decides whether a message whose headers name tracing is traced.
+// startTrace decides whether a message with tracing headers is traced.
 func (c *Conn) startTrace(m *core.Msg) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Sampled: sampled, MayTrace: c.mayTrace})
 }
@@ -25,9 +25,8 @@ func (c *Conn) mayTrace(dest string) bool {
 	return true
 }
 
-// Refused logs what the parser refused, and traces a message that is too large
-// as far as its header has come with the control line. Nothing of the payload is
-// looked at. [T-23]
+// Refused logs input that the parser refused. An oversized message is traced if enough of its
+// header arrived with the control line; its payload is never read. [T-23]
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	c.logRefused(err, p)
 	if !errors.Is(err, protocol.ErrMaxPayload) || c.conn.Grant() == nil {
@@ -61,7 +60,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	c.conn.Publisher().FinishTrace(r)
 }
 
-// sampled draws whether a traceparent is followed, at a rate in percent.
+// sampled decides at random whether a traceparent is followed, at a rate in percent.
 func sampled(percent int) bool {
 	return trace.Sampled(percent, func() int { return rand.IntN(100) })
 }

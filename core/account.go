@@ -49,8 +49,7 @@ type Account struct {
 	singleAnswerSubs atomic.Int64     // subscriptions to single answers
 	measuredReplies  measured.Waiting // its users' requests that are measured
 
-	// interestMu makes changes of interest and what links hear of them one
-	// step.
+	// interestMu makes a change of interest and its announcement to links one atomic step.
 	interestMu     sync.Mutex
 	mappingSources []*Subscription // announce the sources of mappings; not in subs
 
@@ -76,8 +75,8 @@ type AccountLimits struct {
 // Unlimited limits nothing.
 var Unlimited = AccountLimits{-1, -1, -1, -1}
 
-// Tracing is where traces go of messages that have a sampled traceparent but name
-// no destination. [T-10]
+// Tracing is the trace destination for messages that have a sampled traceparent and no destination
+// of their own. [T-10]
 type Tracing struct {
 	Dest     string
 	Sampling int // percent
@@ -151,8 +150,8 @@ func (a *Account) SetLimits(l AccountLimits) {
 	}
 }
 
-// CloseExcessConns closes the newest connections over the account's limit, which also
-// counts the connections elsewhere: those on other servers.
+// CloseExcessConns closes the newest connections over the account's limit. elsewhere is the number
+// of connections on other servers, which count against it too.
 func (a *Account) CloseExcessConns(elsewhere int) {
 	a.connMu.Lock()
 	var over []*Conn

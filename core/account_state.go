@@ -44,7 +44,7 @@ func (p *Publisher) switchAccount(acc *Account) *accountState {
 	return l
 }
 
-// match finds who holds interest in subject, through the publisher's own cache.
+// match returns the subscriptions that match subject, using the publisher's own cache.
 func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscription] {
 	if len(subject) > 0 && subject[0] == replyPrefix[0] {
 		subject = acc.answerLookupSubject(subject)
@@ -52,8 +52,8 @@ func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscri
 	return p.state(acc).cache.Match(acc.subs, subject)
 }
 
-// GatewayCache returns where [Gateways] caches for this publisher which other clusters
-// are interested in an account.
+// GatewayCache returns the slot in which [Gateways] caches other clusters' interest in an account
+// for this publisher.
 func (p *Publisher) GatewayCache(acc *Account) *any { return &p.state(acc).gatewayCache }
 
 // commitStats adds the batch's counts to the totals.

@@ -41,8 +41,8 @@ var queueRedirects = [kindCount]kindSet{
 	KindRoute: setOf(KindRoute),
 }
 
-// mayRedirect reports whether a message from a publisher of kind from may go on to a holder
-// of kind to when nobody here could have it.
+// mayRedirect reports whether a message from a publisher of kind from may be passed on to a holder
+// of kind to when no local queue member takes it.
 func mayRedirect(from, to Kind) bool { return queueRedirects[from]&(1<<to) != 0 }
 
 // offeredToGateways lists the kinds whose messages are offered to other clusters.
@@ -54,13 +54,12 @@ var leafnodeKinds = setOf(KindLeafHub, KindLeafSpoke)
 // advertisedToRoutes are the links whose interest is sent to the cluster. [L-12]
 var advertisedToRoutes = setOf(KindLeafHub)
 
-// alwaysAnswered are the links that are sent the answers to their services' requests
-// wherever they come from. [L-11]
+// alwaysAnswered are the links that get replies to their service requests, whatever the reply's
+// origin. [L-11]
 var alwaysAnswered = setOf(KindLeafSpoke)
 
-// advertisedToLeafnodes lists the kinds whose interest is sent to a leafnode: a hub's
-// spokes get that of everybody, a spoke's hub what is the spoke's own or behind it.
-// [leafnode.md 7.1]
+// advertisedToLeafnodes lists the kinds whose interest is sent to a leafnode. A hub sends all
+// interest; a spoke sends its own and that of its own leafnodes. [leafnode.md 7.1]
 var advertisedToLeafnodes = [kindCount]kindSet{
 	KindLeafHub:   localKinds | setOf(KindRoute, KindLeafHub, KindLeafSpoke),
 	KindLeafSpoke: localKinds | setOf(KindLeafHub),

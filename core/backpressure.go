@@ -16,17 +16,16 @@ const (
 	stallBudget = 10 * time.Millisecond // per read batch, all consumers together
 )
 
-// A link carries what many are waiting for, and to lose it costs all that is
-// queued: one that is behind is given time until its write deadline. Meanwhile
-// clients wait for it, and what others send is queued.
+// A link serves many clients, and closing it loses everything queued, so a slow link has until its
+// write deadline. Meanwhile publishing clients are stalled, and other senders' messages are queued.
 const (
 	stallLink         = time.Second // per read batch while a link is at max_pending
 	linkPendingFactor = 8           // times max_pending, above which a link is closed
 )
 
-// holdBackLocked waits for a slow consumer a moment, if the publisher is a
-// client that has not yet used up its budget. It returns the reason when the
-// message must not be queued. The lock is given up while waiting.
+// holdBackLocked stalls the publisher briefly for a slow consumer, if it is a client with stall
+// budget left. It returns a reason if the message must not be queued. The lock is released while
+// waiting.
 func (p *Publisher) holdBackLocked(c *Conn) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {
@@ -65,16 +64,16 @@ func (p *Publisher) holdBackLocked(c *Conn) string {
 	return ""
 }
 
-// maxBacklog is how much may wait for the only receiver of a batch before its publisher waits too,
-// for at most maxPace. What lies there for longer leaves the processor's caches, and fetching it again
-// takes more time than the publisher loses.
+// When more than maxBacklog bytes wait for the only receiver of a batch, the publisher waits too, for
+// at most maxPace. A longer backlog falls out of the CPU caches, and fetching it again costs more than
+// the wait.
 const (
 	maxBacklog = 1 << 20
 	maxPace    = 2 * time.Millisecond
 )
 
-// keepPace waits until half of a backlog is gone, if the connection has taken anything since the last
-// time: nobody waits for a client that reads nothing.
+// keepPace waits until half of the backlog is written. It does not wait for a connection that has
+// read nothing since the last call.
 func (p *Publisher) keepPace(c *Conn) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -104,9 +103,8 @@ func waitFor(c <-chan struct{}, limit time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// checkPending is called, without lock, after something was queued for a
-// connection over its stall threshold: a message, or an answer to one of those
-// that it sends without reading.
+// checkPending marks a connection as slow, or closes it if it is over its limit. It is called
+// without the lock, after a message or a protocol reply was queued above the stall threshold.
 func (c *Conn) checkPending() {
 	o := &c.outbound
 	o.mu.Lock()

@@ -99,11 +99,10 @@ func (b *Broker) SetServer(s *trace.Server) { b.server.Store(s) }
 // Server returns the block that SetServer set, nil if none.
 func (b *Broker) Server() *trace.Server { return b.server.Load() }
 
-// NextSeq returns the next number of what this server stamps. [T-21]
+// NextSeq returns the next sequence number for the server block of events and traces. [T-21]
 func (b *Broker) NextSeq() uint64 { return b.seq.Add(1) }
 
-// NextID returns the next connection number. Connections of all kinds share
-// them.
+// NextID returns the next connection id. All kinds of connections share one counter.
 func (b *Broker) NextID() uint64 { return b.nextID.Add(1) }
 
 // Go runs fn on a goroutine that Shutdown waits for.
@@ -142,7 +141,7 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 	}
 }
 
-// Totals are the server's figures.
+// Totals are the server's statistics.
 type Totals struct {
 	In, Out             Traffic
 	ClientIn, ClientOut Traffic
@@ -152,7 +151,7 @@ type Totals struct {
 	Stalls              int64
 }
 
-// Totals returns the figures of all connections since the start.
+// Totals returns the statistics of all connections since the start.
 func (b *Broker) Totals() Totals {
 	t := Totals{
 		In: b.traffic.in.load(), Out: b.traffic.out.load(),

@@ -31,22 +31,22 @@ type burst struct {
 	result  *sublist.Result[*Subscription]
 	clients int
 
-	waiting *[maxBurst][]byte // what follows lead in each message; nil if nothing waits
+	waiting *[maxBurst][]byte // each message after its lead; nil if none is buffered
 	count   int               // messages in waiting
 	bytes   int               // total length of waiting
 	size    int               // header blocks and payloads in it
 }
 
-// maxBurst is the number of messages that may wait: those of a full read, unless they are
-// very small. The rest of a read would cost a write of its own. A receiver's share fits into
-// one block.
+// maxBurst is the number of messages that a burst buffers: a full read, unless they are very small.
+// With fewer, the rest of the read would need another write. One receiver's share fits into one
+// block.
 const maxBurst = 1024
 
 // maxLinePrefix is the part of a delivery's control line before the sizes, without the
 // subject, in bytes. A long sid needs more, and then perhaps another block.
 const maxLinePrefix = 32
 
-// burstBuffers lends room for waiting: a connection needs it for a moment.
+// burstBuffers pools the arrays for burst.waiting, which a connection needs only briefly.
 var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 
 // StartBurst begins a burst with m, which was just published: messages that start with
@@ -106,7 +106,7 @@ func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	b.size += msg.Size
 }
 
-// endBurst delivers what waits and ends the burst.
+// endBurst delivers the buffered messages and ends the burst.
 func (p *Publisher) endBurst() {
 	if p.publishState == nil || p.burst.lead == nil {
 		return

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// deliverBurst delivers what waits.
+// deliverBurst delivers the buffered messages.
 func (p *Publisher) deliverBurst() {
 	b := &p.burst
 	if b.count == 0 {
@@ -35,8 +35,8 @@ func (p *Publisher) deliverBurst() {
 	b.waiting, b.count, b.bytes, b.size = nil, 0, 0, 0
 }
 
-// deliverTogether queues what waits for a client's subscription. It returns false, having
-// done nothing, if the messages have to be delivered one by one.
+// deliverTogether queues the buffered messages for a client's subscription. It returns false,
+// having done nothing, if they have to be delivered one by one.
 func (p *Publisher) deliverTogether(sub *Subscription) bool {
 	if sub.filtered.Load() || sub.closed.Load() {
 		return false
@@ -55,7 +55,7 @@ func (p *Publisher) deliverTogether(sub *Subscription) bool {
 	return true
 }
 
-// sendTogether queues what waits for a link. It returns what deliverTogether does.
+// sendTogether is like deliverTogether for a link.
 func (p *Publisher) sendTogether(t *linkTarget) bool {
 	b, c := &p.burst, t.conn
 	if b.headers && c.remoteAccount != "" || c.sendDenied(b.subject, "") != "" {
@@ -78,10 +78,9 @@ func (p *Publisher) sendTogether(t *linkTarget) bool {
 // placeholderSize makes the link's style write a control line with headers.
 var placeholderSize = []byte("0")
 
-// queueBurst queues what waits for a connection, with line before each message, and
-// writes it at once if it is much. counted is the subscription that it is for, nil for a
-// link. It returns false, having done nothing, if the messages have to be delivered one
-// by one.
+// queueBurst queues the buffered messages for a connection, with line before each, and flushes at
+// earlyFlushBytes. counted is their subscription, nil for a link. It returns false, having done
+// nothing, if they have to be delivered one by one.
 func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool {
 	b, o := &p.burst, &c.outbound
 	total := b.bytes + b.count*len(line)
@@ -104,7 +103,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	for i, rest := range b.waiting[:b.count] {
 		if len(line)+len(rest) > cap(to)-len(to) {
 			o.tail = to
-			o.sent.Msgs = before + int64(i) // are in the block that is full
+			o.sent.Msgs = before + int64(i) // those in the block that is full
 			to = o.growLocked(len(line) + len(rest))
 		}
 		to = append(append(to, line...), rest...)
@@ -129,11 +128,11 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, counted *Subscription) bool
 	return true
 }
 
-// earlyFlushBytes is what is written at once, while it is in the cache, instead of when
-// the batch ends.
+// earlyFlushBytes is the backlog at which a burst is written at once, while still in the CPU cache,
+// instead of at the end of the batch.
 const earlyFlushBytes = blockBytes / 2
 
-// deliverSingly delivers what waits one by one. send returns why a message was refused,
+// deliverSingly delivers the buffered messages one by one. send returns why a message was refused,
 // as deliver does.
 func (p *Publisher) deliverSingly(to *Conn, send func(*Msg) string) {
 	b := &p.burst

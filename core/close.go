@@ -7,10 +7,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Close ends the connection for a reason, from any goroutine. Only the first
-// call counts. It does not wait: what is queued is still written, as far as the
-// reason leaves any hope for that, then the socket is closed, the read loop
-// ends and removes what the connection held.
+// Close closes the connection for a reason, from any goroutine. Only the first call counts, and it
+// does not wait. Queued data is still written if the reason allows it; then the socket is closed,
+// and the read loop ends and cleans up.
 func (c *Conn) Close(reason protocol.CloseReason) {
 	if c.setCloseReason(reason) {
 		c.broker.Go("close", func() { c.flushAndClose(reason) })

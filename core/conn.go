@@ -29,8 +29,8 @@ type Conn struct {
 	remoteAccount string    // another server's name of the account, if it is another; see SetRemoteAccount
 	startWriter   func()    // writeLoop, bound once: starting it allocates nothing of ours
 
-	// Set before Serve, and then by WrapTransport only: read by the read loop, by who is
-	// flushing, and by others under mu.
+	// Set before Serve, and later only by WrapTransport. Read by the read loop, by the flushing
+	// goroutine, and by others under mu.
 	nc  net.Conn
 	try netx.TryWriter // nil where only blocking writes are possible
 
@@ -43,7 +43,7 @@ type Conn struct {
 	grant           atomic.Pointer[Grant]
 	writeDeadline   atomic.Int64                       // nanoseconds; 0 means none
 	retriesWrites   atomic.Bool                        // see RetryWrites
-	drainBy         atomic.Int64                       // unix nanoseconds, when a connection that ends has to be done with writing; 0 before
+	drainBy         atomic.Int64                       // unix nanoseconds, the write deadline of a closing connection; 0 before
 	maxPayload      atomic.Int64                       // bytes; negative for unlimited
 	maxControlLine  atomic.Int64                       // bytes
 	lastRead        atomic.Int64                       // unix nanoseconds
@@ -54,7 +54,7 @@ type Conn struct {
 	remoteTraces    atomic.Bool                        // the other server of a link traces messages
 	receivedTraffic atomicTraffic
 	name            atomic.Pointer[string]
-	connect         atomic.Pointer[protocol.Connect] // nil before the peer has said who it is
+	connect         atomic.Pointer[protocol.Connect] // nil before CONNECT
 	logPrefix       atomic.Pointer[string]           // prefix of log lines
 
 	outbound Outbound
@@ -154,13 +154,12 @@ func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs 
 	}
 }
 
-// RetryWrites sets whether a write goes on after its deadline if the peer took a part
-// of it in time: then only a peer that takes nothing at all is closed. The default is
-// true for links, false for clients. [client.md 8]
+// RetryWrites sets whether a write that made progress continues after its deadline, so that only a
+// peer that reads nothing is closed. The default is true for links, false for clients.
+// [client.md 8]
 func (c *Conn) RetryWrites(on bool) { c.retriesWrites.Store(on) }
 
-// SetDelivery sets how messages reach this client: with headers or stripped of
-// them, its own or only others'.
+// SetDelivery sets whether the client gets headers, and whether it gets its own messages.
 func (c *Conn) SetDelivery(headers, echo bool) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -204,7 +203,7 @@ func (c *Conn) ReplyErr(e *protocol.Error) {
 	}
 }
 
-// Send queues bytes from any goroutine and has them written.
+// Send queues bytes from any goroutine and flushes them.
 func (c *Conn) Send(bytes []byte) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -270,7 +269,7 @@ func (c *Conn) Name() string {
 	return ""
 }
 
-// ConnStats are the figures of a connection.
+// ConnStats are the statistics of a connection.
 type ConnStats struct {
 	In, Out      Traffic
 	Pending      int64     // bytes that wait for the socket
@@ -278,7 +277,7 @@ type ConnStats struct {
 	LastActivity time.Time // last message or subscription; pings do not count
 }
 
-// Stats returns the connection's figures.
+// Stats returns the connection's statistics.
 func (c *Conn) Stats() ConnStats {
 	f := ConnStats{In: c.receivedTraffic.load(), LastActivity: time.Unix(0, c.lastActivity.Load())}
 	c.outbound.mu.Lock()

@@ -76,8 +76,7 @@ func (p *Publisher) offerPlain(sub *Subscription, m *Msg, first int) bool {
 	return refused == ""
 }
 
-// offerClient delivers m to a client's subscription and returns "", or the reason why not,
-// in the words of a trace event.
+// offerClient delivers m to a client's subscription. It returns "", or a trace.NotDelivered reason.
 func (p *Publisher) offerClient(sub *Subscription, m *Msg) string {
 	if m.Trace != nil {
 		return p.deliverTraced(sub, m)
@@ -85,8 +84,7 @@ func (p *Publisher) offerClient(sub *Subscription, m *Msg) string {
 	return p.deliver(sub, m)
 }
 
-// deliver queues m for the connection of sub and returns "", or the reason why
-// not, in the words of a trace event. [T-31]
+// deliver queues m for the connection of sub. It returns "", or a trace.NotDelivered reason. [T-31]
 //
 // It takes the destination's outbound lock once and does no I/O. The control
 // line is appended directly to the destination's block: building it in a
@@ -173,8 +171,8 @@ func (p *Publisher) deliverySubject(sub *Subscription, m *Msg) []byte {
 	return p.localSubject(sub.imported, m.Subject)
 }
 
-// localSubject returns a subject behind an import, or the same if there is none or it
-// does not change subjects.
+// localSubject returns the subject as renamed by an import, or unchanged if im is nil or does not
+// rename.
 func (p *Publisher) localSubject(im *StreamImport, subject []byte) []byte {
 	if im == nil || im.toLocal == nil {
 		return subject

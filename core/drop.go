@@ -1,6 +1,6 @@
 package core
 
-// Hot path of messages that are discarded; others do not come here.
+// Hot path for discarded messages only.
 
 import (
 	"cmp"
@@ -88,8 +88,8 @@ func (c *Conn) party() *drops.Party {
 	return party
 }
 
-// dropRefused counts a message that was not delivered to a connection. why is in the words
-// of a trace event.
+// dropRefused counts a message that was not delivered to a connection. why is a trace.NotDelivered
+// reason.
 func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
 	r := drops.OfTrace(why)
 	if r == drops.ClientClosed && to.Kind().IsLink() {

@@ -32,9 +32,9 @@ type Export struct {
 	// Threshold is the time within which an answer is expected; 0 means two
 	// minutes.
 	Threshold time.Duration
-	// AllowTrace lets tracing go on behind this service. [T-44]
+	// AllowTrace lets a trace continue into this service. [T-44]
 	AllowTrace bool
-	// Latency asks for figures about the answers, nil for none.
+	// Latency enables latency tracking, nil for none.
 	Latency *Latency
 }
 

@@ -81,7 +81,7 @@ func (c *Conn) flush(inline bool, now int64) (behind bool) {
 	return false
 }
 
-// endFlushLocked ends this goroutine's right to write, and wakes who waits for that.
+// endFlushLocked gives up this goroutine's right to write, and wakes those waiting for it.
 func (o *Outbound) endFlushLocked() {
 	o.flags &^= outFlushing
 	if o.drained != nil {
@@ -141,12 +141,12 @@ func (c *Conn) tryWriteLocked() bool {
 		n, err := c.try.TryWrite(b)
 		all := err == nil && n == len(b)
 		if !all {
-			b = b[:copy(b, b[n:])] // and not b[n:], which no pool takes back
+			b = b[:copy(b, b[n:])] // not b[n:], which the pool would not take back
 		}
 		o.mu.Lock()
 		o.wroteLocked(n)
 		if !all {
-			// An error shows again in the writer, which knows what to do.
+			// The writer goroutine gets the same error and handles it.
 			o.putBackLocked(b)
 			return false
 		}
@@ -253,9 +253,8 @@ func (c *Conn) writeBlock(b []byte) (int, error) {
 	return c.nc.Write(b)
 }
 
-// mayRetryWrite reports whether a write that ended with err may be continued. It is not
-// when the connection ends, nor where the transport has lost its place: TLS and
-// WebSocket do.
+// mayRetryWrite reports whether a write that ended with err may be continued. It may not on a
+// closing connection, nor on TLS and WebSocket, which cannot resume a partial write.
 func (c *Conn) mayRetryWrite(err error) bool {
 	return c.try != nil && c.retriesWrites.Load() && c.drainBy.Load() == 0 && errors.Is(err, os.ErrDeadlineExceeded)
 }

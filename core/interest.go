@@ -98,8 +98,7 @@ func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, er
 	return s, nil
 }
 
-// HandlePrivate is Handle for a subscription that is not sent to other servers, but to
-// leafnodes.
+// HandlePrivate is like Handle, but the subscription is announced only to leafnodes.
 func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
 	s.handler, s.private = h, true
@@ -117,9 +116,8 @@ func (a *Account) Unhandle(s *Subscription) {
 	a.removeHandlerShadows(s)
 }
 
-// Subscribe adds a subscription of the connection. A sid that is in use keeps
-// its first subscription. Of several reasons to refuse one, clients hear of the
-// permission first, then of the limit, last of a subject that is not valid. [P-13]
+// Subscribe adds a subscription of the connection. A sid that is in use keeps its first
+// subscription. It checks permissions first, then the limit, then the subject. [P-13]
 func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

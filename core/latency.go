@@ -29,7 +29,7 @@ const (
 type Measurement struct {
 	Export        *Export
 	Exporter      *Account
-	Requester     string           // JSON, as the service is told
+	Requester     string           // JSON, as sent to the service
 	RequesterRTT  time.Duration    // 0 when it is not known
 	Header        []sampling.Field // by which the request asked to be measured
 	Start         time.Time        // when the requester sent the request
@@ -43,8 +43,8 @@ type Measurement struct {
 	replyInterest bool      // somebody subscribed to the reply subject
 }
 
-// measure begins the measurement of the request n, which m became, or returns nil if
-// it is not to be measured.
+// measure starts the measurement of request n, the imported form of m. It returns nil if the
+// request is not sampled.
 func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	l := im.Export.Latency
 	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {

@@ -10,18 +10,17 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// SetLink makes the connection a link: how its control lines are written,
-// whether the other server takes headers, and whether it traces. Before Serve or
-// by its read loop, before anything is subscribed.
+// SetLink makes the connection a link: it sets the style of its control lines, and whether the
+// other server supports headers and tracing. Call it before Serve or on the read loop, before
+// anything is subscribed.
 func (c *Conn) SetLink(style LinkStyle, headers, traces bool) {
 	c.style = style
 	c.remoteTraces.Store(traces)
 	c.SetDelivery(headers, true)
 }
 
-// BecomeSpoke makes this server the spoke of a leafnode connection that it
-// accepted: the other one has said that it is the hub. By its read loop, before
-// Bind. [L-31]
+// BecomeSpoke makes this server the spoke of an accepted leafnode connection whose peer has
+// declared itself the hub. Call it on the read loop, before Bind. [L-31]
 func (c *Conn) BecomeSpoke() {
 	was := Kind(c.kind.Swap(uint32(KindLeafSpoke)))
 	c.publisher.kind = KindLeafSpoke

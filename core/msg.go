@@ -49,7 +49,7 @@ type Msg struct {
 	frameMemory
 }
 
-// frameMemory is what a frame keeps for its next message.
+// frameMemory holds the buffers that a frame reuses for its next message.
 type frameMemory struct{ subject, reply, header, wire, sizes []byte }
 
 // Size returns the number of bytes of header block and payload.

@@ -27,7 +27,7 @@ type Operations struct {
 	handler OpHandler
 }
 
-// NewOperations reads what a connection's peer says in a dialect of the protocol.
+// NewOperations returns the reader of a connection's operations in one dialect of the protocol.
 func NewOperations(c *Conn, d protocol.Dialect, h OpHandler) Operations {
 	return Operations{Parser: protocol.Parser{Dialect: d}, conn: c, handler: h}
 }

@@ -44,8 +44,8 @@ type Outbound struct {
 	slowAt     int64 // above it producers are held back
 
 	sent Traffic // delivered messages
-	// takenMsgs is how many of them end with the block taken last, writtenMsgs the same of
-	// the block that the socket took last.
+	// takenMsgs counts the messages up to the end of the block last taken for writing, writtenMsgs
+	// those up to the end of the block last written.
 	takenMsgs, writtenMsgs int64
 	notedMsgs              int64         // sent.Msgs when the last activity was recorded
 	stalls                 int64         // times that a producer was held back
@@ -53,7 +53,7 @@ type Outbound struct {
 	drained                chan struct{} // closed by the flusher when it ends; nil when nobody waits
 }
 
-// block is a full one, with the number of messages that have been delivered up to its end.
+// block is a full buffer, with the number of messages delivered up to its end.
 type block struct {
 	bytes []byte
 	msgs  int64
@@ -68,8 +68,8 @@ func (o *Outbound) setLimit(maxPending int64) {
 	o.mu.Unlock()
 }
 
-// reserveLocked returns the tail with room for need bytes more, or as much of
-// them as a block has; commitLocked goes on in further blocks.
+// reserveLocked returns the tail with room for need more bytes, at most one block; commitLocked
+// continues in further blocks.
 func (o *Outbound) reserveLocked(need int) []byte {
 	if free := cap(o.tail) - len(o.tail); need <= free {
 		return o.tail
@@ -96,8 +96,8 @@ func (o *Outbound) growLocked(need int) []byte {
 	return o.tail
 }
 
-// commitLocked takes b, the tail with a control line appended since it was
-// before bytes long, and queues wire behind it.
+// commitLocked makes b the tail and queues wire after it. b is the old tail, of length before, with
+// a control line appended.
 func (o *Outbound) commitLocked(b []byte, before int, wire []byte) {
 	o.pending += int64(len(b) - before + len(wire))
 	for len(b)+len(wire) > cap(b) { // a message larger than a block

@@ -8,9 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// firstPing is when a new connection is pinged the first time, at the latest,
-// plus up to 20 %: the round trip is known early, and not all at once after a
-// restart. [P-23]
+// firstPing is the longest wait for a new connection's first PING, plus up to 20 % of jitter: the
+// round trip is known early, and clients are not all pinged at once after a restart. [P-23]
 const firstPing = 2 * time.Second
 
 // rttMaxAge is the age at which the round trip is measured again even if the peer

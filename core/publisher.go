@@ -47,7 +47,7 @@ type publishState struct {
 	servedQueues   []string         // queue groups that got the messages on the stack
 	refusal        refusal          // of the current queue group
 	exhausted      []*Subscription  // reached their auto-unsubscribe maximum
-	burst          burst            // messages that wait for each other
+	burst          burst            // buffered messages to one subject
 	random         rand.PCG
 	batchTime      time.Time // when now was first called in this batch; zero if it was not
 	info           infoCache
@@ -56,7 +56,7 @@ type publishState struct {
 	destScratch    []byte   // scratch for the subject that it goes to
 	textScratch    []byte   // scratch for the control line of one delivery
 	replyScratch   []byte   // scratch for a reply with a stored subject; see replyWithDeliver
-	deferredWork   []Worker // what the batch has left to do
+	deferredWork   []Worker // to run at the end of the batch
 }
 
 // init makes p ready.
@@ -77,9 +77,8 @@ func (p *Publisher) now() time.Time {
 	return p.batchTime
 }
 
-// NewPublisher makes a publisher of this server's own. It belongs to the
-// goroutine that uses it, which calls EndBatch when it has nothing more to send
-// just now.
+// NewPublisher returns an internal publisher. It belongs to one goroutine, which calls EndBatch
+// whenever it runs out of things to send.
 func (b *Broker) NewPublisher(k Kind) *Publisher {
 	p := new(Publisher)
 	p.init(b, nil, k)
@@ -89,7 +88,7 @@ func (b *Broker) NewPublisher(k Kind) *Publisher {
 // Conn returns the connection whose read loop publishes, nil for this server's own.
 func (p *Publisher) Conn() *Conn { return p.conn }
 
-// EndBatch sends all that the batch queued and does the work that it left.
+// EndBatch sends everything that the batch queued and runs its deferred work.
 func (p *Publisher) EndBatch() {
 	p.endBurst()
 	p.flushBatch()
@@ -113,10 +112,9 @@ func (p *Publisher) flushTraces() {
 	}
 }
 
-// flushBatch adds up the batch's figures, sends what it queued, and publishes the
-// trace messages that it completed. Figures come first: who has the PONG may ask
-// for them. Trace messages come after the flush: tracing must not delay delivery.
-// [T-38]
+// flushBatch commits the batch's statistics, sends what it queued, and publishes its completed
+// traces. Statistics come first, because a client may ask for them as soon as it has its PONG.
+// Traces come last, so that they do not delay delivery. [T-38]
 func (p *Publisher) flushBatch() {
 	p.commitStats()
 	p.flush()
@@ -127,8 +125,8 @@ func (p *Publisher) flushBatch() {
 	}
 }
 
-// Release is EndBatch for one of many publishers that may not publish again for a long
-// time: it also frees what publishing needs.
+// Release is like EndBatch, and also frees the publisher's buffers. It is for publishers that may
+// stay idle for a long time.
 func (p *Publisher) Release() {
 	p.EndBatch()
 	p.publishState = nil
@@ -137,10 +135,9 @@ func (p *Publisher) Release() {
 // maxDeferredWork is how much work one batch may leave.
 const maxDeferredWork = 8
 
-// DeferClientWork calls w at the end of this batch, once however often it is deferred,
-// and reports whether it will: only for a client, which does the work that its own
-// messages cause, since waking another goroutine would cost more. A link carries the
-// messages of many clients, which must not wait for one another.
+// DeferClientWork arranges one call of w at the end of this batch, and reports whether it did. Only
+// clients run the work that their messages cause, which is cheaper than waking a goroutine. A link
+// carries the messages of many clients, which must not wait for one another.
 func (p *Publisher) DeferClientWork(w Worker) bool {
 	return p.kind.IsClient() && p.DeferWork(w)
 }
@@ -160,7 +157,7 @@ func (p *Publisher) DeferWork(w Worker) bool {
 	return true
 }
 
-// runDeferredWork does what the batch has left to do.
+// runDeferredWork runs the workers deferred by this batch.
 func (p *Publisher) runDeferredWork() {
 	for i, w := range p.deferredWork {
 		p.deferredWork[i] = nil

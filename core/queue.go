@@ -42,7 +42,7 @@ func (p *Publisher) publishQueues(groups []sublist.Group[*Subscription], m *Msg,
 // refusal is why a member of a queue group did not take a message, which counts as a drop
 // only if no other member takes it.
 type refusal struct {
-	why string // in the words of a trace event
+	why string // a trace.NotDelivered reason
 	by  *Conn
 }
 

@@ -72,8 +72,8 @@ func shrinkCount(small, have, size int) int {
 func nextReadSize(size, have, n, need, small int) int {
 	switch {
 	case have+need > size:
-		// In steps: a size is only announced, and its bytes may never come.
-		// Never by less than half: a long line says only that it goes on.
+		// Grow in steps: the announced bytes may never come. Grow at least twofold: the length of an
+		// incomplete line is unknown.
 		return min(max(have+need, 2*size), 2*max(size, maxRead))
 	case size > maxRead && have == 0 && small > 0:
 		return maxRead

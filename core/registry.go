@@ -2,7 +2,7 @@ package core
 
 import "iter"
 
-// GlobalAccount is the account of whoever names none.
+// GlobalAccount is the account of clients that have no other.
 const GlobalAccount = "$G"
 
 // Account returns the account of a name and makes it if need be.

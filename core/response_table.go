@@ -166,9 +166,9 @@ func (t *responseTable) measuredFor(requester *Account) map[token.Token][]byte {
 	return found
 }
 
-// lookup finds who waits for an answer: the import that the request came through, and the
-// requester's reply subject, which is appended to dst. It removes the entry after the last
-// answer: the only one, or an empty message without headers at the end of a stream.
+// lookup returns the import that a request came through, and the requester's reply subject appended
+// to dst. It removes the entry after the last answer: the only one, or an empty message without
+// headers at the end of a stream.
 func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, more *responseExtras) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

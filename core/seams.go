@@ -5,10 +5,9 @@ import "github.com/midge-nats/midge/protocol"
 // Peer is the protocol's half of a connection. It brings the parser, and may replace the
 // format of messages with [Conn.SetFormat]; peers that speak NATS use [Operations].
 type Peer interface {
-	// Process handles all that is complete of what the peer has sent, on the
-	// connection's read loop. It returns the number of bytes used, and how many more
-	// it needs to go on; buf is valid until then. An error is sent if it is a
-	// *protocol.Error, and closes the connection.
+	// Process handles all complete input in buf, on the connection's read loop. It returns the number
+	// of bytes used and how many more it needs; buf is valid only during the call. An error closes the
+	// connection, and is sent first if it is a *protocol.Error.
 	Process(buf []byte) (used, need int, err error)
 	// Regrant replaces the user's permissions and limits, in the same account.
 	Regrant(g *Grant)
@@ -19,9 +18,9 @@ type Peer interface {
 // SubscriptionObserver is notified of every subscription, including those that links hold:
 // leafnodes are sent some of them.
 type SubscriptionObserver interface {
-	// SubscriptionChanged is called when by more members hold s, or fewer if by is
-	// negative: all of them when it begins or ends. It is called under the account's
-	// interest lock: implementations queue bytes and return.
+	// SubscriptionChanged is called when the member count of s changes by by: by its whole weight when
+	// it begins or ends. It is called under the account's interest lock, so implementations queue
+	// bytes and return.
 	SubscriptionChanged(s *Subscription, by int32)
 }
 
@@ -80,9 +79,8 @@ type MsgHandler func(p *Publisher, sub *Subscription, m *Msg) (delivered bool)
 
 // Worker is work that a publisher defers to the end of its batch.
 type Worker interface {
-	// Work is called once, on the goroutine of the publisher that was asked for
-	// it, after everything that the batch queued has been sent. It must not wait
-	// for others.
+	// Work is called once, on the goroutine of the publisher that deferred it, after everything that
+	// the batch queued has been sent. It must not block.
 	Work()
 }
 

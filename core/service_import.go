@@ -21,11 +21,11 @@ const requestInfo = protocol.RequestInfoHeader
 // ServiceImport lets the users of one account send requests to a service of
 // another. Immutable but for its subscription.
 type ServiceImport struct {
-	From    *Account // the exporter
+	From    *Account // in the exporting account
 	Subject string   // there
 	Local   string   // pattern in the importing account
 	Share   bool     // the service gets all details about this account's users
-	Export  *Export  // by which it is imported
+	Export  *Export  // the export that it imports
 
 	importer *Account
 	toRemote *subject.Transform // nil when both subjects are the same
@@ -237,10 +237,9 @@ func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id 
 	return id
 }
 
-// setHeader puts the requester's account into the header block. If the message is traced,
-// it also sets the trace destination: a subject from which the traces of further servers
-// are sent back, with its token and the counter of those traces as results, or the value
-// that disables tracing. [T-43] [T-44]
+// setHeader adds the requester's account to the header block. For a traced message it also disables
+// tracing or, if the export allows it, sets a destination through which other servers' traces come
+// back; it then returns that entry's token and trace counter. [T-43] [T-44]
 func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block

@@ -21,9 +21,8 @@ type TraceRules struct {
 	MayTrace func(dest string) bool
 }
 
-// StartTrace decides whether a message whose headers name tracing is traced
-// here, and returns false when it is to be dropped without a trace of it.
-// [trace.md 2.4] [T-53]
+// StartTrace decides whether a message with tracing headers is traced here. It returns false if the
+// message is to be dropped untraced. [trace.md 2.4] [T-53]
 func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 	h, ok := trace.Scan(m.Header())
 	if !ok {

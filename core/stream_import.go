@@ -13,7 +13,7 @@ import (
 // added to the exporting account, where publishers find it like any other.
 type StreamImport struct {
 	From       *Account // the exporter
-	Subject    string   // there
+	Subject    string   // in the exporting account
 	Local      string   // pattern in the importing account
 	AllowTrace bool     // tracing may go on in the importing account [T-49]
 

@@ -26,10 +26,9 @@ type linkTarget struct {
 // that this server publishes on the link's read loop, such as a trace, may.
 func (p *Publisher) isSender(c *Conn, m *Msg) bool { return c == p.conn && m.From == p.kind }
 
-// mayForward reports whether m may go to the link that holds a subscription: not back
-// to where it came from, nor to another leafnode of that cluster. A spoke is not
-// sent what came by a route, but for the answers to its hub's requests. [L-10]
-// [L-11]
+// mayForward reports whether m may go to the link that holds a subscription: not back to where it
+// came from, nor to another leafnode of that cluster. A spoke is not sent messages from routes,
+// except replies to its hub's requests. [L-10] [L-11]
 func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	c := sub.conn
 	if p.isSender(c, m) || len(m.Origin) > 0 && sub.imported == nil && sub.origin == string(m.Origin) {
@@ -41,9 +40,9 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	return mayReach(m.From, c.Kind()) || alwaysAnswered&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
 }
 
-// returnsToHub reports whether m came from the hub that holds a subscription, and would go
-// back to it only because of an import here: what accounts there have from each other
-// is that hub's business. A hub without a name may be any. [leafnode.md 7.4]
+// returnsToHub reports whether m came from the hub that holds a subscription, and would go back
+// only because of an import here: the hub handles imports between its own accounts itself. An
+// unnamed hub matches any hub. [leafnode.md 7.4]
 func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
 	if sub.imported == nil && !m.imported {
 		return false
@@ -165,9 +164,9 @@ func (p *Publisher) forgetLinks(first int) {
 	p.links = p.links[:first]
 }
 
-// sendToTarget sends one copy. If the other server has another name for the account, that
-// name replaces the requester's account in the header. It returns "", or the reason why
-// the message was not sent, in the words of a trace event. [L-30] [T-31]
+// sendToTarget sends one copy. If the other server has another name for the account, that name
+// replaces the requester's account in the header. It returns "", or a trace.NotDelivered reason.
+// [L-30] [T-31]
 func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 	if t.conn.remoteAccount == "" || m.HdrLen == 0 {
 		return p.sendToLink(t, m)
@@ -335,9 +334,9 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	return failed
 }
 
-// sendUntraced sends a traced message to a leafnode whose account imports it and
-// does not let tracing go on: the trace ends with the crossing, and the other server
-// is told not to begin one. What is only to be traced counts as delivered. [T-49]
+// sendUntraced sends a traced message to a leafnode through an import that does not allow tracing:
+// the trace ends at the import, and the header stops the other server from starting one. A
+// trace-only message counts as delivered. [T-49]
 func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamedBy, m.Subject)))
 	if m.Trace.Only() {

@@ -110,15 +110,15 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 	p.PublishInternal(acc, p.destScratch, nil, header, body)
 }
 
-// PublishInternal publishes a message of the account's own. The slices are
-// borrowed for the call, and whoever is delivered to may publish on p meanwhile.
+// PublishInternal publishes a message as the account itself. The slices are borrowed for the call,
+// and handlers may publish on p meanwhile.
 func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishOwn(KindAccount, acc, subject, reply, nil, header, payload)
 }
 
-// PublishAs publishes a message of the publisher's own kind. deliver is the
-// subject that is shown where it differs, nil otherwise. The slices are borrowed
-// for the call, and whoever is delivered to may publish on p meanwhile.
+// PublishAs publishes a message with the publisher's own kind. deliver is the subject shown to
+// subscribers, nil if it is the same. The slices are borrowed for the call, and handlers may
+// publish on p meanwhile.
 func (p *Publisher) PublishAs(acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	return p.publishOwn(p.kind, acc, subject, reply, deliver, header, payload)
 }

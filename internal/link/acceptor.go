@@ -9,8 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/netx"
 )
 
-// Acceptor has the listener for links of one kind. It also says when to stop: dialers of
-// such links go on until it is stopped.
+// Acceptor owns the listener for links of one kind. Their dialers also run until it is stopped.
 type Acceptor struct {
 	// Immutable after construction.
 	broker  *core.Broker
@@ -82,7 +81,7 @@ func (a *Acceptor) Stopped() bool {
 	}
 }
 
-// Pause waits for d, and reports whether to go on: not after Stop.
+// Pause waits for d and returns true, or returns false as soon as Stop is called.
 func (a *Acceptor) Pause(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -13,7 +13,7 @@ import (
 const (
 	NotSupported = "not supported"
 	Off          = "off"
-	Accept       = "accept" // what the other server wants
+	Accept       = "accept" // use the other server's mode
 	Auto         = "s2_auto"
 	Uncompressed = "s2_uncompressed" // framed only: a level of Auto
 	Fast         = "s2_fast"

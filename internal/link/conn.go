@@ -34,7 +34,7 @@ type Conn struct {
 	out      *s2.Writer
 	outLevel string
 
-	level atomic.Pointer[string] // that the next write has
+	level atomic.Pointer[string] // for the next write
 }
 
 const (
@@ -58,7 +58,7 @@ func NewConn(nc net.Conn, mode string, c Compression) *Conn {
 	return l
 }
 
-// NetConn returns what is below, for netx.TLS.
+// NetConn returns the underlying connection, for netx.TLS.
 func (l *Conn) NetConn() net.Conn { return l.Conn }
 
 // Read returns decompressed bytes. The time until the first ones is an upper bound of the
@@ -71,8 +71,7 @@ func (l *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends p, all of it: in streams of their own, as peers expect.
-// [route.md 8]
+// Write sends all of p, as separate S2 streams, which is what peers expect. [route.md 8]
 func (l *Conn) Write(p []byte) (done int, err error) {
 	for done < len(p) {
 		if len(l.frames.left) == 0 {
@@ -93,8 +92,8 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 	return done, nil
 }
 
-// TryWrite sends what the socket takes at once, unless it is to be compressed:
-// others should not wait for that. The next write has to go on where it ended.
+// TryWrite sends as much as the socket takes without blocking. It sends nothing that needs
+// compressing, so as not to delay the caller. The next write must continue where it ended.
 func (l *Conn) TryWrite(p []byte) (done int, err error) {
 	if l.try == nil {
 		return 0, nil

@@ -7,20 +7,20 @@ import (
 
 // Remote is another server that is to stay connected.
 type Remote interface {
-	// Connect dials and serves the connection until it ends. An error says that there
-	// was none; ErrNotCounted and ErrUnwanted have a meaning of their own.
+	// Connect dials and serves the connection until it ends. An error means that no connection was
+	// made; see also ErrNotCounted and ErrUnwanted.
 	Connect() error
-	// ReportFailure logs the latest of so many failed attempts in a row.
+	// ReportFailure logs the latest of several consecutive failures.
 	ReportFailure(failures int, err error)
-	// NextAttempt returns the pause before the next attempt, after so many failures in
-	// a row. It returns false when there is to be none.
+	// NextAttempt returns the pause before the next attempt, given the number of consecutive failures,
+	// or false to give up.
 	NextAttempt(failures int) (pause time.Duration, again bool)
 }
 
 var (
-	// ErrNotCounted is for an attempt that neither failed nor ended a row of failures.
+	// ErrNotCounted marks an attempt that leaves the count of consecutive failures unchanged.
 	ErrNotCounted = errors.New("no attempt at another server")
-	// ErrUnwanted is for a server that is not to be connected any more.
+	// ErrUnwanted marks a server that must not be dialed again.
 	ErrUnwanted = errors.New("removed from the configuration")
 )
 

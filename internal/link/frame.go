@@ -1,6 +1,6 @@
 package link
 
-// Hot path: between servers that are near each other, which is most of them.
+// Hot path: links with a short round trip, the usual case, are not compressed.
 
 import (
 	"encoding/binary"

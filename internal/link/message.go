@@ -10,19 +10,19 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Receiver is what differs between kinds of links when a message comes in.
+// Receiver is the part of handling an incoming message that differs between kinds of links.
 type Receiver interface {
 	// StartTrace decides whether a message whose headers ask for a trace is traced, and
 	// returns false if it is to be dropped.
 	StartTrace(m *core.Msg, p *protocol.Parser) (process bool)
-	// Admit reports whether a message is published here, which it cannot be without an
-	// account. An error ends the connection.
+	// Admit reports whether to publish a message here; it must return false if the message has no
+	// account. An error closes the connection.
 	Admit(m *core.Msg, p *protocol.Parser) (publish bool, err error)
 }
 
-// Receive delivers a message of another server in an account, nil if there is none of
-// that name: to plain subscriptions here, and to one member of each queue group that the
-// message names. [R-33] [R-34] [G-21] [G-22] [L-9]
+// Receive delivers a message from another server to the plain subscriptions here, and to one member
+// of each queue group that it names. acc is nil for an unknown account. [R-33] [R-34] [G-21] [G-22]
+// [L-9]
 func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) error {
 	pub := c.Publisher()
 	m := pub.Push()

@@ -28,14 +28,14 @@ func (p Pings) CloseUnlessIntroduced(c *core.Conn) *time.Timer {
 	return time.AfterFunc(p.Interval*time.Duration(p.Max+1), func() { c.Close(protocol.StaleConnection) })
 }
 
-// Reports say which failed attempts of a row to reach another server are logged:
-// the first, and then one in so many. [C-9: connect_error_reports]
+// Reports selects which consecutive connect failures are logged: the first, and then every nth.
+// [C-9: connect_error_reports]
 type Reports struct {
 	Connect   int // as long as there has been no connection
 	Reconnect int
 }
 
-// Due reports whether the latest of a row of failures is to be logged.
+// Due reports whether the latest consecutive failure is to be logged.
 func (r Reports) Due(failures int, connected bool) bool {
 	every := r.Connect
 	if connected {

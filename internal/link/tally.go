@@ -28,8 +28,7 @@ func BeganOrEnded(before, now int32) bool { return (before == 0) != (now == 0) }
 // interest lock of the account that it is about.
 type Tally map[Interest]int32
 
-// Add counts by more of them, fewer if it is negative, and returns how many there
-// were and how many there are now.
+// Add changes the count of an interest by by, and returns the old and the new count.
 func (t Tally) Add(i Interest, by int32) (before, now int32) {
 	before = t[i]
 	now = max(before+by, 0)
