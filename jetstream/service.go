@@ -216,7 +216,7 @@ func (r *request) handle() {
 		return
 	}
 	if err == nil {
-		err = r.refused(c)
+		err = r.checkCall(c)
 	}
 	if err == nil {
 		err = c.run(r, a)
@@ -277,7 +277,7 @@ func (r *request) findCall() *call {
 
 // checkCall returns the error that rejects a call before it runs, or nil. A consumer create request
 // is checked for valid JSON first. [jetstream-api.md 1]
-func (r *request) refused(c *call) *api.Error {
+func (r *request) checkCall(c *call) *api.Error {
 	if c.typ == "consumer_create" {
 		if err := r.decode(new(api.ConsumerRequest)); err != nil {
 			return err

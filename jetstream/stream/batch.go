@@ -38,7 +38,7 @@ type staging struct {
 
 // handleAtomic takes one message of an atomic batch.
 func (s *Stream) handleAtomic(p *publication) {
-	s.append()
+	s.appendAccepted()
 	if why := s.admitBatch(p); why != nil {
 		s.refuse(p, &refusal{err: why})
 		return

@@ -196,7 +196,7 @@ func (b *bench) turn(a action) {
 	b.client.EndBatch()
 	s := b.stream
 	s.work = s.inbox.takeAll(s.freeWork())
-	s.turn()
+	s.runTurn()
 	s.publisher.EndBatch()
 }
 

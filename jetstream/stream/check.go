@@ -113,7 +113,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 		}
 	}
 	if h.ExpectedLastID != nil {
-		s.append() // the store may still refuse the last accepted message
+		s.appendAccepted() // the store may still refuse the last accepted message
 		if last := s.dedupe.Last; string(h.ExpectedLastID) != last {
 			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), trace: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
 		}
@@ -131,7 +131,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 func (s *Stream) checkExpected(p *publication) *refusal {
 	h := &p.headers
 	if h.ExpectedLastSubject != nil {
-		s.append()
+		s.appendAccepted()
 		if s.staged != nil && (s.staged.subjects[string(p.subject)] || s.staged.subjects[string(h.LastSubject)]) {
 			return &refusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
@@ -148,7 +148,7 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 	if h.ExpectedLast == nil {
 		return nil
 	}
-	s.append()
+	s.appendAccepted()
 	last := s.last
 	if s.staged != nil {
 		last += s.staged.n

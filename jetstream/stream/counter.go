@@ -35,7 +35,7 @@ func (s *Stream) addIncrement(p *publication) *refusal {
 // readCounter returns the value of a subject's counter and its Nats-Counter-Sources header, which
 // every message of the counter carries forward. [ADR-49]
 func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *api.Error) {
-	s.append()
+	s.appendAccepted()
 	if s.Messages.LastFor(subj, 0, &s.scratch) != nil {
 		value = new(big.Int)
 	} else {

@@ -17,7 +17,7 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 	if _, ok := s.dedupe.Find(id, s.clock.Now()); !ok {
 		return 0, false
 	}
-	s.append() // it may be from this turn, with no final sequence yet
+	s.appendAccepted() // it may be from this turn, with no final sequence yet
 	return s.dedupe.Find(id, s.clock.Now())
 }
 

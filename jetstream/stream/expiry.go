@@ -25,7 +25,7 @@ func (s *Stream) expire() {
 		s.clock.Stop(&s.expiry)
 		return
 	}
-	s.append()
+	s.appendAccepted()
 	due, next := s.Messages.Expired(s.clock.Now(), expireBatch, nil)
 	before := s.Messages.State()
 	switch {
@@ -68,7 +68,7 @@ func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	s.recs = append(s.recs, store.Record{Time: s.nextTime(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
 	s.owners = append(s.owners, owner{})
 	s.last++
-	s.append()
+	s.appendAccepted()
 }
 
 // armExpiry makes sure that the expiry timer fires within max_age.

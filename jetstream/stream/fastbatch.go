@@ -31,7 +31,7 @@ func (s *Stream) isFastBatch(reply []byte) bool { return bytes.HasSuffix(reply, 
 
 // handleFast takes one message of a fast batch. [J-102]
 func (s *Stream) handleFast(p *publication) {
-	s.append()
+	s.appendAccepted()
 	if len(p.header) > 0 {
 		p.headers.Parse(p.header)
 	}
@@ -177,7 +177,7 @@ func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
 		return s.last, nil
 	}
 	s.accept(p)
-	s.append()
+	s.appendAccepted()
 	if err := s.recs[len(s.recs)-1].Err; err != nil {
 		return 0, &refusal{err: refusedBy(err)}
 	}

@@ -218,7 +218,7 @@ func (b *inbox) keepLocked(chunks [][]byte) {
 // shrink frees the memory that no turn has needed since the last call, and reports whether the
 // stream was idle. One block still counts as idle, since mirrors and sources get a heartbeat every
 // second. The caller holds Stream.busy and passes the previous turn's memory as t.
-func (b *inbox) tidy(t work) (work, bool) {
+func (b *inbox) shrink(t work) (work, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	most := b.most

@@ -14,7 +14,7 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 	for range 3 {
 		b.push(item{header: text[:100]})
 		w = b.takeAll(w)
-		w, _ = b.tidy(w)
+		w, _ = b.shrink(w)
 	}
 	kept := 0
 	for _, list := range [][][]byte{b.free, b.chunks[:cap(b.chunks)], w.chunks[:cap(w.chunks)]} {

@@ -21,7 +21,7 @@ func TestMessageForTheLeaderBefore(t *testing.T) {
 			t.Fatal(err)
 		}
 		former.work = former.inbox.takeAll(former.freeWork())
-		former.turn()
+		former.runTurn()
 		b.stream = b.follower()
 		if err := b.lead(); err != nil {
 			t.Fatal(err)

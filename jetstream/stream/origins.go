@@ -127,7 +127,7 @@ func (s *Stream) admitsCopy(p *publication) bool {
 // appendCopy appends the mirrored or sourced message queued last, and reports whether the store
 // accepted it.
 func (s *Stream) appendCopy() bool {
-	s.append()
+	s.appendAccepted()
 	return s.recs[len(s.recs)-1].Err == nil
 }
 
@@ -137,7 +137,7 @@ func (s *Stream) checkRoom(p *publication) *api.Error {
 	kind, size := s.Config().Storage, int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
 	why := s.Env.Host.Refuses(kind, s.uncounted+size)
 	if why != nil && s.staged == nil { // checkBatch has just counted
-		s.append()
+		s.appendAccepted()
 		s.countUsage() // the append may have evicted messages
 		why = s.Env.Host.Refuses(kind, size)
 	}

@@ -114,7 +114,7 @@ func (s *Stream) storeOrRefuse(p *publication) {
 	case p.only:
 		o := trace.Outcome{Subject: string(p.subject), NoInterest: unwanted}
 		if !unwanted && p.item != nil && p.item.trace.AsksForRoom() {
-			s.append() // earlier messages of this turn may use up the room
+			s.appendAccepted() // earlier messages of this turn may use up the room
 			if err := s.Messages.CheckRoom(&store.Record{Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup}); err != nil {
 				o = trace.Outcome{Error: err.Error()}
 			}
@@ -169,7 +169,7 @@ func (s *Stream) finishTraced(p *publication, o trace.Outcome) {
 
 // skip uses up a sequence for a message that no consumer is interested in. [J-27]
 func (s *Stream) skip(p *publication) {
-	s.append()
+	s.appendAccepted()
 	s.countUnwanted(p)
 	s.must = true
 	switch p.rollup { // a rollup applies even though the message is not stored
@@ -239,7 +239,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 }
 
 // appendAccepted appends all accepted messages to the store in one call.
-func (s *Stream) append() {
+func (s *Stream) appendAccepted() {
 	if s.appended == len(s.recs) {
 		return
 	}
@@ -249,7 +249,7 @@ func (s *Stream) append() {
 	previous, displaced := s.findPrevious(recs), s.findDisplaced(recs)
 	_, err := s.change().Append(recs, false)
 	for i := range recs {
-		s.appendedOne(&recs[i], &owners[i], err)
+		s.finishAppended(&recs[i], &owners[i], err)
 		if previous != nil && recs[i].Err == nil {
 			s.effects = append(s.effects, effect{kind: effectRepublish, record: &recs[i], seq: previous[i]})
 		}
@@ -260,7 +260,7 @@ func (s *Stream) append() {
 }
 
 // finishAppended queues the acknowledgement or the refusal of one appended message.
-func (s *Stream) appendedOne(r *store.Record, o *owner, err error) {
+func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
 	p := publication{reply: o.reply, item: o.item}
 	if r.Err == nil && err != nil {
 		r.Err = err

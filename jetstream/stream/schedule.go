@@ -104,7 +104,7 @@ func (s *Stream) checkScheduleEnd(p *publication) *api.Error {
 	if h.Scheduler == nil || string(h.ScheduleNext) != "purge" || name == string(p.subject) || !subject.ValidLiteral(name) {
 		return api.ErrMessageSchedulesSchedulerInvalid
 	}
-	s.append()
+	s.appendAccepted()
 	if s.Messages.LastFor(name, 0, &s.scratch) == nil && protocol.HeaderValue(s.scratch.Header, "Nats-Schedule") == nil {
 		return api.ErrMessageSchedulesSchedulerInvalid
 	}
@@ -257,7 +257,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		s.wakeSchedule(sc, next)
 	}
 	s.accept(&p)
-	s.append()
+	s.appendAccepted()
 }
 
 // rewindSchedules reloads the schedules from the store after a commit was rolled back.

@@ -103,13 +103,13 @@ func (s *Stream) loop() {
 			continue
 		}
 		s.work = s.inbox.take(s.freeWork(), s.turnBytes())
-		s.turn()
+		s.runTurn()
 		s.deliver(deliveryBudget)
 		s.commitDeliveries()
 		s.endTurn()
 	}
 	s.work = s.inbox.takeAll(s.freeWork()) // what was pushed before the inbox closed
-	s.turn()
+	s.runTurn()
 	s.commit()
 	s.finishEffects()
 	s.publisher.EndBatch()
@@ -167,7 +167,7 @@ func (s *Stream) Work() {
 		s.inbox.signal()
 		return
 	}
-	s.turn()
+	s.runTurn()
 	if len(s.runnable) <= fewConsumers {
 		s.deliver(fewDeliveries)
 		s.commitDeliveries()
@@ -238,7 +238,7 @@ const (
 )
 
 // runTurn handles the items taken from the inbox, commits the result and sends the replies.
-func (s *Stream) turn() {
+func (s *Stream) runTurn() {
 	s.clock.Advance()
 	size := 0
 	for i := range s.work.items {
@@ -261,7 +261,7 @@ const commitBytes = 8 << 20
 
 // commitTurn makes durable what was done so far, and sends the answers.
 func (s *Stream) commitTurn() {
-	s.append()
+	s.appendAccepted()
 	if s.must && !s.commit() {
 		return
 	}
@@ -284,7 +284,7 @@ func (s *Stream) handle(it *item) {
 		it.origin.Handle(&origin.Message{Attempt: it.attempt, Answer: it.answer, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 		return
 	}
-	s.append() // the item must see earlier publishes
+	s.appendAccepted() // the item must see earlier publishes
 	switch it.kind {
 	case itemConsumer:
 		it.consumer.Handle(consumer.Message{Kind: it.message, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
@@ -320,13 +320,13 @@ func (s *Stream) Wake(c *consumer.Consumer) {
 }
 
 // shrink frees the memory left over from a burst.
-func (s *Stream) tidy() {
+func (s *Stream) shrink() {
 	if !s.busy.TryLock() {
 		return
 	}
 	defer s.busy.Unlock()
 	var quiet bool
-	if s.work, quiet = s.inbox.tidy(s.freeWork()); quiet && len(s.effects) == 0 {
+	if s.work, quiet = s.inbox.shrink(s.freeWork()); quiet && len(s.effects) == 0 {
 		s.recs, s.owners, s.effects, s.spare, s.scratch = nil, nil, nil, nil, store.Record{}
 		s.publisher.Release()
 	}
@@ -375,13 +375,13 @@ func (s *Stream) Inspect(fn func()) error {
 
 // RunThen runs fn on the stream's goroutine and returns the turn's error. On success it first calls
 // then, if not nil, on that goroutine before the stream does anything else.
-func (s *Stream) RunThen(fn, tell func()) error {
+func (s *Stream) RunThen(fn, then func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(item{kind: itemCall, call: func() {
 		fn()
 		s.effects = append(s.effects, effect{fn: func(err error) {
-			if err == nil && tell != nil {
-				tell()
+			if err == nil && then != nil {
+				then()
 			}
 			finished <- err
 		}})

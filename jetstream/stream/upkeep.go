@@ -24,11 +24,11 @@ const ScrubBytes = 1 << 20
 
 // scrub is the progress of a stream's scrub. It is owned by upkeep.
 type scrub struct {
-	due  time.Time // the next pass, zero before the first tick
-	next uint64    // sequence
-	told int       // lost messages already reported
-	seen time.Time // when more were found, which other copies may still heal
-	last store.Record
+	due      time.Time // the next pass, zero before the first tick
+	next     uint64    // sequence
+	reported int       // lost messages already reported
+	seen     time.Time // when more were found, which other copies may still heal
+	last     store.Record
 }
 
 // Scrub continues the scrub for about budget bytes and returns how many it read.
@@ -47,7 +47,7 @@ func (s *Stream) Scrub(budget int) int {
 			if !errors.Is(err, store.ErrNotFound) {
 				s.noteUpkeep(err)
 			}
-			*c = scrub{due: now.Add(scrubEvery), told: c.told}
+			*c = scrub{due: now.Add(scrubEvery), reported: c.reported}
 			break
 		}
 		read += len(c.last.Subject) + len(c.last.Header) + len(c.last.Payload) + 1
@@ -62,8 +62,8 @@ const healPatience = 10 * time.Second
 // ReportLost logs the messages that were found to be damaged since the last call.
 func (s *Stream) ReportLost() {
 	lost, c := s.Messages.State().Lost, &s.scrubbing
-	if int(lost.Count) <= c.told {
-		c.told, c.seen = int(lost.Count), time.Time{}
+	if int(lost.Count) <= c.reported {
+		c.reported, c.seen = int(lost.Count), time.Time{}
 		return
 	}
 	if c.seen.IsZero() {
@@ -72,7 +72,7 @@ func (s *Stream) ReportLost() {
 	if s.Copied && time.Since(c.seen) < healPatience {
 		return
 	}
-	c.told = int(lost.Count)
+	c.reported = int(lost.Count)
 	s.Env.Log.Errorf("JetStream stream '%s > %s' has lost %d messages to damage on disk: %v", s.Env.Account.Name(), s.Name, lost.Count, lost.Seqs)
 	s.inbox.push(item{kind: itemCall, call: func() {
 		s.Advise(advisory.Prefix+"STREAM.MESSAGES_LOST."+s.Name, "advisory.v1.stream_messages_lost", func(ev advisory.Event) any {
@@ -89,7 +89,7 @@ func (s *Stream) Sync() { s.noteUpkeep(s.Messages.Sync()) }
 
 // Maintain frees memory and runs the store's deferred work.
 func (s *Stream) Maintain() {
-	s.tidy()
+	s.shrink()
 	_, err := s.Messages.Maintain(maintainBytes)
 	s.noteUpkeep(err)
 	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery { // copies have Mark
