@@ -14,16 +14,6 @@ func (e *Engine) advise(p *core.Publisher, acc *core.Account, subj, typ string, 
 	}
 }
 
-// auditEvent describes an API call.
-type auditEvent struct {
-	advisory.Event
-	Server   string          `json:"server"`
-	Client   json.RawMessage `json:"client"`
-	Subject  string          `json:"subject"`
-	Request  string          `json:"request,omitempty"`
-	Response string          `json:"response"`
-}
-
 // audit publishes the call in the caller's account.
 func (r *request) audit(response []byte) {
 	r.engine.advise(r.publish, r.account, advisory.Prefix+"API", "advisory.v1.api_audit", func(ev advisory.Event) any {
@@ -31,20 +21,13 @@ func (r *request) audit(response []byte) {
 		if len(client) == 0 {
 			client = json.RawMessage(`{}`)
 		}
-		return &auditEvent{ev, r.engine.opts.ServerName, client, r.subject, string(r.payload), string(response)}
+		return &advisory.AuditEvent{Event: ev, Server: r.engine.opts.ServerName, Client: client, Subject: r.subject, Request: string(r.payload), Response: string(response)}
 	})
-}
-
-// streamEvent describes what was done to a stream.
-type streamEvent struct {
-	advisory.Event
-	Stream string `json:"stream"`
-	Action string `json:"action"`
 }
 
 // adviseStream publishes that a stream was created, deleted or modified.
 func (r *request) adviseStream(name, past, action string) {
 	r.engine.advise(r.publish, r.tenant.account, advisory.Prefix+"STREAM."+past+"."+name, "advisory.v1.stream_action", func(ev advisory.Event) any {
-		return &streamEvent{ev, name, action}
+		return &advisory.StreamEvent{Event: ev, Stream: name, Action: action}
 	})
 }

@@ -60,7 +60,7 @@ func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
 	rs := &restore{engine: r.engine, tenant: t, config: &q.Config, copies: copies, receiver: receiver, client: r.info, start: time.Now().UTC()}
 	a.DeliverSubject = receiver.Subject()
 	r.engine.advise(r.publish, t.account, advisory.Prefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev advisory.Event) any {
-		return &snapshotEvent{Event: ev, Stream: name, Client: r.info}
+		return &advisory.SnapshotEvent{Event: ev, Stream: name, Client: r.info}
 	})
 	r.after = func() { t.restores.Go("jetstream restore", rs.run) }
 	return nil
@@ -91,7 +91,7 @@ func (rs *restore) run() {
 		rs.receiver.Answer(body)
 	}
 	rs.engine.advise(p, rs.tenant.account, advisory.Prefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev advisory.Event) any {
-		return &snapshotEvent{Event: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
+		return &advisory.SnapshotEvent{Event: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
 	})
 	p.EndBatch()
 }

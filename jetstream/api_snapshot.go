@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -45,7 +44,7 @@ func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
 		return api.ErrStreamSnapshot.With(failed)
 	}
 	r.engine.advise(r.publish, r.tenant.account, advisory.Prefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev advisory.Event) any {
-		return &snapshotEvent{Event: ev, Stream: s.Name, State: a.State, Client: r.info}
+		return &advisory.SnapshotEvent{Event: ev, Stream: s.Name, State: a.State, Client: r.info}
 	})
 	r.after = func() { r.engine.broker.Go("jetstream snapshot", sn.run) }
 	return nil
@@ -81,23 +80,11 @@ func (sn *snapshot) run() {
 		return backup.Write(sn.sender, &sn.contents)
 	})
 	sn.engine.advise(p, acc, advisory.Prefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev advisory.Event) any {
-		e := &snapshotEvent{Event: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
+		e := &advisory.SnapshotEvent{Event: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
 		if err != nil {
 			e.Error = err.Error()
 		}
 		return e
 	})
 	p.EndBatch()
-}
-
-// snapshotEvent describes a snapshot or a restore.
-type snapshotEvent struct {
-	advisory.Event
-	Stream string           `json:"stream"`
-	State  *api.StreamState `json:"state,omitempty"`
-	Start  *time.Time       `json:"start,omitempty"`
-	End    *time.Time       `json:"end,omitempty"`
-	Bytes  int64            `json:"bytes,omitempty"`
-	Client json.RawMessage  `json:"client,omitempty"`
-	Error  string           `json:"error,omitempty"`
 }

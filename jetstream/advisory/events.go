@@ -1,6 +1,7 @@
 package advisory
 
 import (
+	"encoding/json"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -75,4 +76,40 @@ type ElectionEvent struct {
 	Consumer string         `json:"consumer,omitempty"`
 	Leader   string         `json:"leader,omitempty"`
 	Replicas []*api.Replica `json:"replicas"`
+}
+
+// AuditEvent describes an API call.
+type AuditEvent struct {
+	Event
+	Server   string          `json:"server"`
+	Client   json.RawMessage `json:"client"`
+	Subject  string          `json:"subject"`
+	Request  string          `json:"request,omitempty"`
+	Response string          `json:"response"`
+}
+
+// StreamEvent describes what was done to a stream.
+type StreamEvent struct {
+	Event
+	Stream string `json:"stream"`
+	Action string `json:"action"`
+}
+
+// SnapshotEvent describes a snapshot or a restore.
+type SnapshotEvent struct {
+	Event
+	Stream string           `json:"stream"`
+	State  *api.StreamState `json:"state,omitempty"`
+	Start  *time.Time       `json:"start,omitempty"`
+	End    *time.Time       `json:"end,omitempty"`
+	Bytes  int64            `json:"bytes,omitempty"`
+	Client json.RawMessage  `json:"client,omitempty"`
+	Error  string           `json:"error,omitempty"`
+}
+
+// LimitEvent describes calls that were dropped.
+type LimitEvent struct {
+	Event
+	Server  string `json:"server"`
+	Dropped int    `json:"dropped"`
 }
