@@ -5,6 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/clock"
+	"github.com/midge-nats/midge/jetstream/direct"
 	"github.com/midge-nats/midge/jetstream/lifecycle"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/stream"
@@ -30,7 +31,7 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 	}
 	var rec store.Record
 	var failed error
-	if err := s.Read(func() { failed = s.FindMessage(&q, &rec) }); errors.Is(err, stream.ErrNotLeader) {
+	if err := s.Read(func() { failed = direct.FindMessage(s.Messages, &q, &rec) }); errors.Is(err, stream.ErrNotLeader) {
 		return api.ErrClusterNotAvail
 	} else if errors.Is(err, stream.ErrStreamGone) {
 		return api.ErrStreamNotFound

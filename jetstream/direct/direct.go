@@ -78,9 +78,9 @@ func (g *Get) status(p *core.Publisher, line string) {
 // sendOne sends one message.
 func (g *Get) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
-	err := g.Stream.FindMessage(q, &rec)
+	err := FindMessage(g.Stream.Messages, q, &rec)
 	if g.Stream.AwaitAgreed() != nil { // it may have been taken back
-		err = g.Stream.FindMessage(q, &rec)
+		err = FindMessage(g.Stream.Messages, q, &rec)
 	}
 	if errors.Is(err, store.ErrLost) {
 		g.status(p, "500 "+store.ErrLost.Error())
@@ -116,10 +116,10 @@ const defaultDirectBytes = 64 << 20
 
 // sendBatch sends messages in a row. [J-20]
 func (g *Get) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
-	s, f := g.Stream, g.Stream.FilterOf(q)
+	s, f := g.Stream, filterOf(q)
 	var rec store.Record
 	last, left, room := uint64(0), q.Batch, byteBudget(q)
-	from := s.StartSeq(q)
+	from := startSeq(s.Messages, q)
 	for left > 0 && room > 0 {
 		seq, err := s.Messages.Next(f, from, &rec)
 		if errors.Is(err, store.ErrLost) {

@@ -2,7 +2,6 @@ package stream
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -69,39 +68,6 @@ func (s *Stream) subjectCounts(filter string, offset int, page *api.Paged) map[s
 		counts[sub.Subject] = sub.Messages
 	}
 	return counts
-}
-
-// FindMessage reads the message that a request selects. A search for the next message skips damaged
-// ones.
-func (s *Stream) FindMessage(q *api.MsgGetRequest, rec *store.Record) error {
-	switch {
-	case q.LastFor != "":
-		return s.Messages.LastFor(q.LastFor, 0, rec)
-	case q.NextFor != "" || q.StartTime != nil:
-		f := s.FilterOf(q)
-		seq, err := s.Messages.Next(f, s.StartSeq(q), rec)
-		for errors.Is(err, store.ErrLost) {
-			seq, err = s.Messages.Next(f, seq+1, rec)
-		}
-		return err
-	}
-	return s.Messages.Load(q.Seq, rec)
-}
-
-// FilterOf returns the subject filter of a request, nil for none.
-func (s *Stream) FilterOf(q *api.MsgGetRequest) *store.Filter {
-	if q.NextFor == "" {
-		return nil
-	}
-	return store.NewFilter(q.NextFor)
-}
-
-// StartSeq returns the sequence at which a request starts.
-func (s *Stream) StartSeq(q *api.MsgGetRequest) uint64 {
-	if q.StartTime != nil {
-		return s.Messages.SeqByTime(store.Nanos(*q.StartTime))
-	}
-	return max(q.Seq, 1)
 }
 
 // SyncLevel returns what an acknowledgement promises. [J-62]
