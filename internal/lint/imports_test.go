@@ -100,7 +100,7 @@ var graph = []layer{
 	{packages: []string{"jetstream/callqueue"}, may: []string{"core"}},
 	{packages: []string{"jetstream/advisory"}, may: []string{"core", "jetstream/api", nuid}},
 	{packages: []string{"jetstream/layout"}, may: []string{"internal/token", "jetstream/api", "jetstream/vfs", "jetstream/store/..."}},
-	{packages: []string{"jetstream/lifecycle"}, may: []string{"core", "internal/drops", "jetstream/api", "jetstream/store", "protocol"}},
+	{packages: []string{"jetstream/lifecycle"}, may: []string{"core", "internal/drops", "jetstream/api", "jetstream/store", "protocol", "trace"}},
 	{ // What a consumer delivers; of its stream it knows an interface.
 		packages: []string{"jetstream/consumer"},
 		may: join(helpers, "core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/clock", "jetstream/advisory", "jetstream/layout", "jetstream/lifecycle",

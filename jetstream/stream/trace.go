@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/lifecycle"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -13,7 +14,7 @@ func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
 		return hdr
 	}
 	r := p.item.trace
-	hdr = rememberSpan(p.item, hdr)
+	hdr = lifecycle.RememberSpan(hdr, r, p.item.event)
 	if r.Account() != s.Env.Account.Name() || r.Dest() == "" {
 		return hdr
 	}
@@ -39,8 +40,9 @@ func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, del
 
 func (s *Stream) reportLife(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
 	if s.Env.Lifecycle {
-		s.exportLife(what, at, m, consumer, deliveries)
+		c := s.consumers[consumer]
 		r := lifecycle.Reporter{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
+		r.Export(what, m, consumer, deliveries, at, c != nil && c.Config().AckPolicy != api.AckNone)
 		r.Report(what, m, consumer, deliveries, at)
 	}
 }
