@@ -57,11 +57,10 @@ func ParseAck(subj []byte) (t AckTokens, ok bool) {
 
 var dot = []byte(".")
 
-// ackAddresses returns what the subjects of a consumer's acknowledgements and answers
-// about flow begin with, behind $JS.ACK. and $JS.FC.: its stream and itself, and
-// in the full form its domain and account before them, which tells consumers of
-// the same name apart where accounts or domains come together. Both are listened
-// to, one is used. [J-110]
+// ackAddresses returns the two forms of the tokens that follow $JS.ACK. and $JS.FC. The plain form
+// is stream and consumer. The full form puts domain and account first, to distinguish consumers of
+// the same name where accounts or domains are joined. Deliveries use one form; acknowledgements are
+// accepted in both. [J-110]
 func (c *Consumer) ackAddresses() (plain, full string) {
 	plain = c.env.Stream + "." + c.name
 	return plain, cmp.Or(c.env.Domain, "_") + "." + token.ShortName(c.env.Account.Name(), 8) + "." + plain
@@ -110,7 +109,7 @@ func (c *Consumer) acksAll() bool {
 	return c.cfg.AckPolicy == api.AckAll || c.cfg.AckPolicy == api.AckFlowControl
 }
 
-// ack ends a message, or with ack all everything up to it.
+// ack acknowledges a message, or with AckAll everything up to it.
 func (c *Consumer) ack(t AckTokens) {
 	all := c.acksAll()
 	p, pending := c.state.State().GetPending(t.Stream)
@@ -127,7 +126,7 @@ func (c *Consumer) ack(t AckTokens) {
 	} else if pending {
 		released = append(released, t.Stream)
 	}
-	wasStalled := c.stalled()
+	wasStalled := c.isStalled()
 	if c.env.Traced {
 		for _, seq := range released {
 			c.stream.TraceSeq(lifecycle.Ack, seq, c.name, c.countDeliveries(seq))
@@ -139,7 +138,7 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 	c.acked = time.Unix(0, c.env.Clock.Now())
 	if pending && c.sample > 0 && rand.IntN(100) < c.sample {
-		c.adviseAck(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0))) // one that was postponed may be of the future
+		c.adviseAck(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0))) // a postponed delivery has a future time
 	}
 	if c.stream.Config().Retention != api.LimitsRetention {
 		for _, seq := range released {
@@ -151,9 +150,9 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 }
 
-// ackLate removes a message that somebody has worked on for so long that it had
-// been given up, or passed over by a reset: a queue is not to keep what is done. An
-// interest stream may have messages from before the consumer's start for others.
+// ackLate handles the acknowledgement of a message that was already given up or skipped by a reset:
+// a work queue must not keep finished work. An interest stream keeps messages from before the
+// consumer's start, which belong to other consumers.
 func (c *Consumer) ackLate(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.start {
@@ -174,8 +173,8 @@ func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
 	})
 }
 
-// nak asks for a message once more, at once or later. A delivery from before a reset does
-// not count: the message has been delivered again.
+// nak schedules a redelivery, at once or after a delay. It ignores deliveries from before a reset,
+// since those messages have been delivered again.
 func (c *Consumer) nak(t AckTokens, arg []byte) {
 	st := c.state.State()
 	if _, ok := st.GetPending(t.Stream); !ok || t.Consumer > st.Delivered.Consumer {
@@ -197,8 +196,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	c.stream.Wake(c)
 }
 
-// nakDelay reads when the message is wanted again; what cannot be read is at
-// once.
+// nakDelay parses the delay of a NAK; a malformed one means no delay.
 func nakDelay(arg []byte) time.Duration {
 	if len(arg) == 0 {
 		return 0
@@ -227,12 +225,12 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 	c.redelivery.postpone(c, t.Stream, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.Stream))))
 }
 
-// term ends a message that nobody can process. With ack all that is the end of
-// those before it too. [jetstream-consumers.md 11]
+// term handles +TERM. With AckAll it also acknowledges the earlier messages.
+// [jetstream-consumers.md 11]
 func (c *Consumer) term(t AckTokens, reason string) {
 	if _, pending := c.state.State().GetPending(t.Stream); !pending {
 		c.adviseTerminated(t.Stream, t.Consumer, c.countDeliveries(t.Stream), reason)
-		c.propose(Change{Kind: Ack, Seq: t.Stream}) // no longer one that was given up
+		c.propose(Change{Kind: Ack, Seq: t.Stream}) // clears its given-up state
 		c.ackLate(t.Stream)
 		return
 	}
@@ -242,14 +240,14 @@ func (c *Consumer) term(t AckTokens, reason string) {
 	}
 }
 
-// Terminate ends a message without its having been processed.
+// Terminate stops the redelivery of a pending message that was not processed.
 func (c *Consumer) Terminate(seq uint64, reason string) {
 	p, ok := c.state.State().GetPending(seq)
 	if !ok {
 		return
 	}
 	count := c.countDeliveries(seq)
-	wasStalled := c.stalled()
+	wasStalled := c.isStalled()
 	c.stream.TraceSeq(lifecycle.Term, seq, c.name, count)
 	c.propose(Change{Kind: Ack, Seq: seq})
 	c.acked = time.Unix(0, c.env.Clock.Now())
@@ -262,7 +260,7 @@ func (c *Consumer) Terminate(seq uint64, reason string) {
 	}
 }
 
-// adviseTerminated tells those who look for dead letters that nobody can process a message.
+// adviseTerminated publishes the advisory that dead-letter handlers listen for.
 func (c *Consumer) adviseTerminated(seq, consumerSeq, count uint64, reason string) {
 	c.stream.Advise(advisory.Prefix+"CONSUMER.MSG_TERMINATED."+c.env.Stream+"."+c.name, "advisory.v1.terminated", func(ev advisory.Event) any {
 		return &advisory.ConsumerEvent{

@@ -11,8 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/memory"
 )
 
-// Consumer is a cursor of a stream: it lives on the stream's goroutine, which
-// owns all of it but what is immutable.
+// Consumer is a cursor over a stream. Its mutable fields are owned by the stream's goroutine.
 type Consumer struct {
 	// Immutable after construction.
 	stream  Stream
@@ -20,14 +19,14 @@ type Consumer struct {
 	name    string
 	created time.Time
 	start   uint64 // the first sequence it may deliver
-	resume  uint64 // last per subject: where it goes on behind the last ones
-	address string // see addresses
+	resume  uint64 // last_per_subject: ordinary delivery starts after this sequence
+	address string // see ackAddresses
 
 	cfg     *api.ConsumerConfig
 	state   store.Consumer
 	filter  *store.Filter
 	subs    []*core.Subscription
-	sample  int // percent of acknowledgements told of
+	sample  int // percent of acknowledgements published as metrics
 	unacked int // how many deliveries may wait for acknowledgement, 0 for any number
 
 	next    uint64 // the next sequence to look at
@@ -35,8 +34,7 @@ type Consumer struct {
 	pending pendingCount
 	closed  bool
 
-	// Runnable is the stream's: it has the consumer in its list of those that may
-	// deliver more.
+	// Runnable is set by the stream while the consumer is in its list of those to run.
 	Runnable bool
 
 	redelivery redelivery
@@ -46,9 +44,9 @@ type Consumer struct {
 
 	delivered, acked time.Time   // last activity, zero for none
 	idle             clock.Timer // inactivity
-	used             int64       // when somebody has used it last, Unix nanoseconds
+	used             int64       // time of last use, Unix nanoseconds
 	pause            clock.Timer // automatic resume
-	again            clock.Timer // the next attempt to read what could not be read
+	again            clock.Timer // retry after a failed read
 	record           store.Record
 	text, wire       []byte // scratch
 }
@@ -62,17 +60,17 @@ func (c *Consumer) Config() *api.ConsumerConfig { return c.cfg }
 // State returns the position, which belongs to the stream's goroutine.
 func (c *Consumer) State() *store.ConsumerState { return c.state.State() }
 
-// Filters returns the filters, or that of everything.
-func (c *Consumer) Filters() []string { return filtersOr(c.cfg) }
+// Filters returns the filter subjects, or ">" if there are none.
+func (c *Consumer) Filters() []string { return filtersOrAll(c.cfg) }
 
 // Closed reports whether the consumer has ended.
 func (c *Consumer) Closed() bool { return c.closed }
 
-// Next returns the sequence behind the last one that was delivered or passed over.
+// Next returns the sequence after the last one that was delivered or skipped.
 func (c *Consumer) Next() uint64 { return max(c.state.State().Delivered.Stream+1, c.start) }
 
-// Rewind takes the consumer back to its state, after a commit that was undone:
-// what was delivered in vain is delivered once more.
+// Rewind resets the consumer to its stored state after a commit was rolled back. Deliveries that
+// were rolled back are repeated.
 func (c *Consumer) Rewind() {
 	c.resumeFromState()
 	c.redelivery.recover(c)
@@ -95,7 +93,7 @@ func (c *Consumer) openState() (err error) {
 	return err
 }
 
-// configure compiles a configuration and makes it count.
+// configure compiles and installs a configuration.
 func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 	sample, err := cfg.Sampling()
 	if err != nil {
@@ -103,15 +101,15 @@ func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 	}
 	c.cfg, c.sample, c.unacked = cfg, sample, cfg.MaxAckPending
 	if c.unacked < 0 {
-		c.unacked = c.env.MaxAckPending() // unlimited is as much as is allowed
+		c.unacked = c.env.MaxAckPending() // unlimited means the server's or account's limit
 	}
 	c.filter = store.NewFilter(cfg.Filters()...)
 	c.pending = pendingCount{}
 	return nil
 }
 
-// filtersOr returns the filters, or that of everything.
-func filtersOr(cfg *api.ConsumerConfig) []string {
+// filtersOrAll returns the filter subjects, or ">" if there are none.
+func filtersOrAll(cfg *api.ConsumerConfig) []string {
 	if f := cfg.Filters(); len(f) > 0 {
 		return f
 	}
@@ -132,7 +130,7 @@ func (c *Consumer) Advise(past, action string) {
 func (c *Consumer) Info() *api.ConsumerInfo {
 	st := c.state.State()
 	now := time.Now().UTC()
-	c.pulls.sweep(c)
+	c.pulls.removeAbandoned(c)
 	i := &api.ConsumerInfo{
 		Stream: c.env.Stream, Name: c.name, Created: c.created, Config: c.cfg.Shown(), Time: now,
 		Delivered:     api.SequenceInfo{Consumer: st.Delivered.Consumer, Stream: st.Delivered.Stream, Last: timeOrNil(c.delivered)},
@@ -150,7 +148,7 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 	return i
 }
 
-// Backlog returns how many messages the consumer still has to deliver, or waits to be acknowledged.
+// Backlog returns how many messages are undelivered or unacknowledged.
 func (c *Consumer) Backlog() uint64 { return c.numPending() + uint64(c.state.State().NumPending()) }
 
 func timeOrNil(t time.Time) *time.Time {

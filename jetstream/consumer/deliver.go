@@ -21,7 +21,7 @@ type pendingCount struct {
 	n     uint64
 }
 
-// numPending counts the messages that are to come. [J-36]
+// numPending returns the number of messages not yet delivered. [J-36]
 func (c *Consumer) numPending() uint64 {
 	if !c.pending.known {
 		from := c.next
@@ -47,8 +47,8 @@ type delivery struct {
 	count uint64 // 1 for the first time
 }
 
-// mustBeAgreed reports whether it matters who knows of a delivery: a message may be delivered so
-// often only, and each time has its number.
+// mustBeAgreed reports whether a delivery must be replicated before it is sent: redeliveries carry
+// their count, and max_deliver limits it.
 func (c *Consumer) mustBeAgreed(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
 
 // Deliver delivers up to budget messages and reports whether there may be more.
@@ -57,13 +57,13 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 		return false
 	}
 	for range budget {
-		if !c.ready() {
+		if !c.canDeliver() {
 			return false
 		}
-		d, ok := c.pick()
+		d, ok := c.loadNext()
 		if !ok {
 			if !c.replay.held {
-				c.drained()
+				c.handleDrained()
 			}
 			return false
 		}
@@ -78,32 +78,31 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 	return true
 }
 
-// ready reports whether there is somebody to deliver to.
-func (c *Consumer) ready() bool {
+// canDeliver reports whether there is a receiver for a message.
+func (c *Consumer) canDeliver() bool {
 	if c.cfg.Push() {
 		return c.push.ready()
 	}
 	return c.pulls.ready(c)
 }
 
-// stalled reports whether nothing new may be delivered before something is
-// acknowledged. [J-42]
-func (c *Consumer) stalled() bool {
+// isStalled reports whether max_ack_pending blocks new deliveries. [J-42]
+func (c *Consumer) isStalled() bool {
 	return c.unacked > 0 && c.cfg.AckPolicy != api.AckNone && c.state.State().NumPending() >= c.unacked
 }
 
-// pick loads the next message into c.record: one to be delivered again first,
-// then the next of the stream. [jetstream-consumers.md 7]
-func (c *Consumer) pick() (delivery, bool) {
+// loadNext loads the next message into c.record: a redelivery if one is due, otherwise the stream's
+// next message. [jetstream-consumers.md 7]
+func (c *Consumer) loadNext() (delivery, bool) {
 	c.replay.held = false
 	if d, ok := c.redelivery.pick(c); ok {
 		return d, true
 	}
-	if c.stalled() {
+	if c.isStalled() {
 		return delivery{}, false
 	}
 	for {
-		seq, err := c.peek()
+		seq, err := c.peekNext()
 		switch {
 		case err == nil:
 			if seq > c.stream.LastAgreed() || !c.replay.isDue(c) {
@@ -116,24 +115,24 @@ func (c *Consumer) pick() (delivery, bool) {
 			c.skipTo(seq + 1)
 		default:
 			if !errors.Is(err, store.ErrNotFound) {
-				c.tryAgain()
+				c.retryRead()
 			}
 			return delivery{}, false
 		}
 	}
 }
 
-// readAgain is how long a consumer rests when a message could not be read.
+// readAgain is the wait before a failed read is retried.
 const readAgain = time.Second
 
-// tryAgain has the consumer go on by itself soon: a message that is there could not be
-// read now, for want of file descriptors for example.
-func (c *Consumer) tryAgain() {
+// retryRead wakes the consumer after readAgain. It is for messages that exist but could not be
+// read, for example for lack of file descriptors.
+func (c *Consumer) retryRead() {
 	c.env.Clock.SetBefore(&c.again, c.env.Clock.Now()+int64(readAgain))
 }
 
-// peek finds the next message of the stream, without going past it.
-func (c *Consumer) peek() (uint64, error) {
+// peekNext loads the stream's next message without advancing the consumer.
+func (c *Consumer) peekNext() (uint64, error) {
 	st := c.env.Messages
 	for c.resume > 0 && c.next <= c.resume {
 		seq := c.last.first()
@@ -143,9 +142,9 @@ func (c *Consumer) peek() (uint64, error) {
 		}
 		err := st.Load(seq, &c.record)
 		if !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) {
-			return seq, err // a disk that does not answer has not lost it
+			return seq, err // a read error does not mean that it is gone
 		}
-		c.last.goPast(seq + 1) // it was removed meanwhile
+		c.last.dropBefore(seq + 1) // it was removed meanwhile
 		c.pending.known = false
 	}
 	if c.next > c.stream.LastSeq() {
@@ -158,14 +157,14 @@ func (c *Consumer) peek() (uint64, error) {
 	return seq, err
 }
 
-// skipTo goes past messages.
+// skipTo advances the consumer to next.
 func (c *Consumer) skipTo(next uint64) {
-	c.last.goPast(next)
+	c.last.dropBefore(next)
 	c.next = next
 	c.pending.known = false
 }
 
-// recordDelivery notes that a message has been delivered, and stages that.
+// recordDelivery stages a delivery in the consumer's state and starts its ack wait.
 func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	noAck := c.cfg.AckPolicy == api.AckNone
 	c.propose(Change{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
@@ -173,7 +172,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}})
 	c.delivered, c.used = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
 	switch {
-	case Copying(c.cfg): // a copy tells of itself
+	case Copying(c.cfg): // the mirror or source traces it itself
 	case d.count == 1:
 		c.stream.TraceMessage(lifecycle.Deliver, &c.record, c.name, 1)
 	default:
@@ -186,13 +185,13 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}
 }
 
-// advance goes past a message that is delivered for the first time.
+// advance moves the consumer past a message on its first delivery.
 func (c *Consumer) advance(d delivery) {
 	if d.count != 1 {
 		return
 	}
 	c.next = d.seq + 1
-	c.last.goPast(c.next)
+	c.last.dropBefore(c.next)
 	c.countFirstDelivery()
 }
 
@@ -243,21 +242,21 @@ func (c *Consumer) Wants(subj []byte) bool {
 	return false
 }
 
-// drained is called when everything has been delivered that may be for now.
-func (c *Consumer) drained() {
+// handleDrained is called when there is nothing more to deliver for now.
+func (c *Consumer) handleDrained() {
 	if c.cfg.Push() {
-		c.push.drained()
+		c.push.requestAcks()
 		return
 	}
-	c.pulls.drained(c)
+	c.pulls.endNoWait(c)
 }
 
-// Recount has the messages that are to come counted anew: some have been removed.
+// Recount invalidates the pending count after messages were removed.
 func (c *Consumer) Recount() { c.pending.known = false }
 
-// CountAppended counts the messages that were appended behind the sequence last. What was
-// removed with them counts too, unless all of that has been delivered before; some
-// reports whether messages may have been removed that had only just come.
+// CountAppended adds the messages appended after sequence last to the pending count. If the append
+// removed messages, the count is invalidated unless all of them had been delivered; some is set if
+// new messages may be among those removed.
 func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, some bool) {
 	if !c.pending.known {
 		return

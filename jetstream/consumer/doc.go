@@ -1,12 +1,10 @@
 // Package consumer decides what a consumer delivers next, and to whom.
 //
-// A Consumer lives on the goroutine of its stream, which calls Deliver when there may
-// be something to deliver, and Handle with what clients send: acknowledgements, pulls
-// and answers of flow control. What it needs of the stream is the interface Stream;
-// messages and positions it reads from the stream's store, and it changes them only by
-// Stream.Propose.
+// A Consumer lives on the goroutine of its stream. The stream calls Deliver when there may be
+// something to deliver, and Handle with acknowledgements, pulls and flow control replies. The
+// consumer sees its stream through the interface Stream. It reads messages and its own state from
+// the stream's store, and changes that state only through Stream.Propose.
 //
-// The order of a delivery is in deliver.go. Beside it are who gets a message (pull.go,
-// push.go, priority.go), what is delivered again (redelivery.go) and what clients
-// answer (ack.go).
+// deliver.go has the steps of a delivery. pull.go, push.go and priority.go choose the receiver,
+// redelivery.go repeats deliveries, and ack.go handles acknowledgements.
 package consumer

@@ -7,9 +7,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Interest has push consumers look again when somebody begins or ceases to listen to
-// their deliver subjects. The consumers of all streams of a server share one; its zero
-// value is ready for use.
+// Interest notifies push consumers when the interest in their deliver subjects changes. All
+// consumers of a server share one; its zero value is ready for use.
 type Interest struct {
 	mu      sync.RWMutex // guards watched
 	watched map[deliverSubject][]*Consumer
@@ -40,17 +39,16 @@ func (i *Interest) watch(c *Consumer) (stop func()) {
 	}
 }
 
-// SubscriptionChanged is called when somebody has begun or ceased to listen on this
-// server, or by a link.
+// SubscriptionChanged is called when a subscription of a client or a link begins or ends.
 func (i *Interest) SubscriptionChanged(s *core.Subscription) {
 	i.FarInterestChanged(s.Account().Name(), s.Subject())
 }
 
-// FarInterestChanged is called when another cluster has begun or ceased to listen to a
-// subject of an account; an empty one stands for any.
+// FarInterestChanged is called when another cluster gains or loses interest in a subject of an
+// account. An empty subject stands for any.
 func (i *Interest) FarInterestChanged(account, subject string) {
 	for _, c := range i.consumers(account, subject) {
-		c.stream.Enqueue(c.push.check)
+		c.stream.Enqueue(c.push.checkInterest)
 	}
 }
 

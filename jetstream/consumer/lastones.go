@@ -6,8 +6,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// lastOnes are the last messages of their subjects: a consumer of the policy
-// last_per_subject delivers them before it goes on with what came later.
+// lastOnes lists the last message of each subject, which a last_per_subject consumer delivers
+// before any later message.
 type lastOnes struct {
 	seqs    []uint64 // sorted; removed ones have the bit removedOne
 	removed int      // how many of them are removed
@@ -15,9 +15,9 @@ type lastOnes struct {
 
 const removedOne = 1 << 63
 
-// len returns how many are left at or behind a sequence.
+// len returns how many are left at or after from.
 func (l *lastOnes) len(from uint64) uint64 {
-	l.goPast(from)
+	l.dropBefore(from)
 	return uint64(len(l.seqs) - l.removed)
 }
 
@@ -33,8 +33,8 @@ func (l *lastOnes) first() uint64 {
 	return l.seqs[0]
 }
 
-// goPast forgets those before a sequence.
-func (l *lastOnes) goPast(next uint64) {
+// dropBefore forgets the sequences before next.
+func (l *lastOnes) dropBefore(next uint64) {
 	for len(l.seqs) > 0 && l.seqs[0]&^removedOne < next {
 		if l.seqs[0]&removedOne != 0 {
 			l.removed--
@@ -43,8 +43,9 @@ func (l *lastOnes) goPast(next uint64) {
 	}
 }
 
-// remove notes that messages are gone. They stay in the list, which may be long: while
-// it is read, other clients replace one of its messages after the other.
+// remove marks the sequences from first to last as removed, and reports whether any was listed.
+// They are not deleted, because the list may be long and publishers may replace its messages one by
+// one.
 func (l *lastOnes) remove(first, last uint64) (some bool) {
 	at, _ := slices.BinarySearchFunc(l.seqs, first, func(have, want uint64) int { return int(int64(have&^removedOne) - int64(want)) })
 	for ; at < len(l.seqs) && l.seqs[at]&^removedOne <= last; at++ {
@@ -62,11 +63,11 @@ func (c *Consumer) findLastOnes() {
 	c.last = lastOnes{}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.next <= c.resume {
 		c.last.seqs = c.lastPerSubject(c.filter, c.resume)
-		c.last.goPast(c.next)
+		c.last.dropBefore(c.next)
 	}
 }
 
-// ForgetGone takes what is gone out of the last messages that are still to be delivered.
+// ForgetGone marks deleted messages in the last_per_subject list.
 func (c *Consumer) ForgetGone() {
 	if len(c.last.seqs) == 0 {
 		return

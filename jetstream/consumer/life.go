@@ -17,7 +17,7 @@ func (c *Consumer) Paused() bool {
 	return c.cfg.PauseUntil != nil && c.env.Clock.Until(*c.cfg.PauseUntil) > c.env.Clock.Now()
 }
 
-// armPause has a pause end by itself.
+// armPause sets the timer that ends a pause.
 func (c *Consumer) armPause() {
 	if c.Paused() {
 		c.env.Clock.Set(&c.pause, c.env.Clock.Until(*c.cfg.PauseUntil))
@@ -62,7 +62,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 	}
 	if c.Paused() {
 		c.armPause()
-		c.pulls.drained(c)
+		c.pulls.endNoWait(c)
 	} else if changed {
 		c.env.Clock.Stop(&c.pause)
 		c.endPause()
@@ -73,7 +73,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 // idleJitter is the least that an unused consumer lives beyond its threshold.
 const idleJitter = 100 * time.Millisecond
 
-// noteActivity puts off the end of a consumer that nobody uses. [J-47]
+// noteActivity restarts the inactivity timer. [J-47]
 func (c *Consumer) noteActivity() {
 	c.used = c.env.Clock.Now()
 	t := c.cfg.InactiveThreshold
@@ -91,11 +91,11 @@ func (c *Consumer) noteActivity() {
 	c.env.Clock.Set(&c.idle, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
 }
 
-// checkIdle ends the consumer if nobody has used it for its threshold: no valid
-// request waits, and nothing that was delivered may still be acknowledged.
+// checkIdle deletes the consumer if it has been inactive for its threshold: no valid pull is
+// waiting, and no delivery is within its ack wait.
 func (c *Consumer) checkIdle() {
 	if c.cfg.Push() {
-		if c.push.check(); c.push.bound {
+		if c.push.checkInterest(); c.push.bound {
 			return
 		}
 	} else {
@@ -103,7 +103,7 @@ func (c *Consumer) checkIdle() {
 			c.env.Clock.Set(&c.idle, store.Later(end, idleJitter))
 			return
 		}
-		c.pulls.sweep(c)
+		c.pulls.removeAbandoned(c)
 		waits := c.pulls.len() > 0
 		c.state.State().EachPending(func(p store.Pending) bool {
 			at := c.redelivery.dueAt(c, p)
@@ -127,11 +127,11 @@ func (c *Consumer) flowAck(header []byte) {
 	if err != nil {
 		return
 	}
-	// Begun again, the consumer may be behind what the client has.
+	// After a restart the consumer may be behind the client.
 	c.ack(AckTokens{Stream: min(seq, c.state.State().Delivered.Stream)})
 }
 
-// Reset begins again at a sequence, 0 being behind the floor, and returns the
+// Reset restarts delivery at a sequence, or after the ack floor if seq is 0, and returns the
 // sequence. [J-105]
 func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	st := c.state.State()
@@ -154,10 +154,10 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	}
 	start, resume := c.start, c.resume
 	if c.start = min(c.start, seq); seq > c.stream.LastSeq()+1 {
-		c.start = seq // which counts after a restart too
+		c.start = seq // saved, so it survives a restart
 	}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {
-		c.resume = c.env.Messages.State().LastSeq // the last ones of what there is now
+		c.resume = c.env.Messages.State().LastSeq // last per subject as of now
 	}
 	if start != c.start || resume != c.resume {
 		if err := c.saveMeta(); err != nil {
@@ -167,7 +167,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	}
 	c.restart(seq)
 	if c.stream.Config().Retention == api.InterestRetention {
-		c.stream.ReleaseAll(c.Filters()) // nobody may need any more what it has passed over
+		c.stream.ReleaseAll(c.Filters()) // the skipped messages may no longer be needed
 	}
 	return seq, nil
 }
@@ -208,7 +208,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		c.removeMeta(passing)
 	}
 	if filtered {
-		c.resumeFromState() // behind what was delivered: the old filters may have passed over what the new ones match
+		c.resumeFromState() // after the last delivery: the new filters may match what the old ones skipped
 	}
 	if moved || old.DeliverGroup != next.DeliverGroup {
 		c.push.stop()
@@ -219,8 +219,8 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if moved {
 		c.redelivery.queueAll(c)
 	}
-	c.redelivery.expire(c, c.env.Clock.Now()) // the waits may be other ones
-	c.stream.ReleaseAll(filtersOr(old))
+	c.redelivery.expire(c, c.env.Clock.Now()) // the ack waits may have changed
+	c.stream.ReleaseAll(filtersOrAll(old))
 	if filtered {
 		c.skipRemoved(0) // what only the old filters matched may have left the stream
 	}
@@ -229,13 +229,13 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	return nil
 }
 
-// RestartAs begins again where another configuration begins. It returns the sequence up
-// to which everything had been acknowledged, and the first one that is delivered next.
+// RestartAs restarts delivery at the start position of cfg. It returns the old ack floor and the
+// next sequence to be delivered.
 func (c *Consumer) RestartAs(cfg *api.ConsumerConfig) (floor, next uint64) {
 	floor, next = c.state.State().AckFloor.Stream, c.startOf(cfg, new(uint64))
 	c.restart(next)
 	return floor, next
 }
 
-// Unbind has the consumer take for granted that nobody listens to its deliver subject.
+// Unbind marks the deliver subject as having no subscriber.
 func (c *Consumer) Unbind() { c.push.bound = false }

@@ -24,13 +24,13 @@ func (c *Consumer) survivesRestart() bool {
 	return c.env.Dir != "" && !c.cfg.MemoryStorage && !c.cfg.Direct
 }
 
-// leavesNote reports whether a consumer in memory leaves a note: after a restart its stream
-// has to let go of the messages that it kept.
+// leavesNote reports whether an in-memory consumer saves its metadata anyway, so that after a
+// restart its interest stream releases the messages that it retained.
 func (c *Consumer) leavesNote() bool {
 	return c.env.Dir != "" && c.cfg.MemoryStorage && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
 
-// saveMeta writes the configuration where it survives.
+// saveMeta saves the consumer's metadata, if it needs any on disk.
 func (c *Consumer) saveMeta() error {
 	if !c.survivesRestart() && !c.leavesNote() {
 		return nil
@@ -45,7 +45,7 @@ func (c *Consumer) saveMeta() error {
 // isPassing reports whether the consumer may be gone after a power cut.
 func (c *Consumer) isPassing() bool { return c.cfg.MemoryStorage || layout.Passing(c.cfg) }
 
-// removeMeta removes the configuration, which says that the consumer is passing or not.
+// removeMeta removes the metadata from the folder that passing selects.
 func (c *Consumer) removeMeta(passing bool) {
 	if err := c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: passing}); err != nil {
 		c.env.Log.Warnf("JetStream consumer '%s > %s > %s': %v", c.env.Account.Name(), c.env.Stream, c.name, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// New makes a consumer that nobody has asked for before.
+// New creates a consumer.
 func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC()}
 	c.start = c.startOf(cfg, &c.resume)
@@ -28,7 +28,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 	return c, c.begin()
 }
 
-// Open makes a consumer of what was stored of it.
+// Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: meta.Start, resume: meta.Resume}
 	if err := c.prepare(meta.Config); err != nil {
@@ -44,7 +44,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	return c, c.resumeAndBegin()
 }
 
-// Restore makes a consumer that goes on from a state which comes from elsewhere.
+// Restore creates a consumer with a given state, such as one from a backup.
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: max(meta.Start, 1), resume: meta.Resume}
 	if err := c.prepare(meta.Config); err != nil {
@@ -57,7 +57,7 @@ func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerSta
 	return c, c.resumeAndBegin()
 }
 
-// prepare makes a configuration count and opens the state.
+// prepare installs a configuration and opens the state.
 func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
 	if err := c.configure(cfg); err != nil {
 		return err
@@ -65,13 +65,13 @@ func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
 	return c.openState()
 }
 
-// resetBefore sets the state to that of a consumer which has had all before a sequence.
+// resetBefore resets the state so that everything before seq is delivered and acknowledged.
 func (c *Consumer) resetBefore(seq uint64) {
 	before := store.SeqPair{Stream: seq - 1}
 	c.propose(Change{Kind: Reset, State: &store.ConsumerState{Delivered: before, AckFloor: before}})
 }
 
-// resumeAndBegin goes on where the state says.
+// resumeAndBegin starts the consumer at the position in its state.
 func (c *Consumer) resumeAndBegin() error {
 	c.resumeFromState()
 	if err := c.begin(); err != nil {
@@ -81,7 +81,7 @@ func (c *Consumer) resumeAndBegin() error {
 	return nil
 }
 
-// begin makes the consumer take part.
+// begin sets up the consumer's timers and subscriptions, and wakes it.
 func (c *Consumer) begin() error {
 	c.idle.Fire = func(int64) { c.checkIdle() }
 	c.pause.Fire = func(int64) { c.endPause() }
@@ -145,7 +145,7 @@ func (c *Consumer) subscribe() error {
 	return listen(api.Prefix+api.PullPrefix+plain, PullMessage)
 }
 
-// Handle does what a client has asked for.
+// Handle processes an acknowledgement, a pull or a flow control reply.
 func (c *Consumer) Handle(m Message) {
 	switch {
 	case c.closed:
@@ -158,7 +158,7 @@ func (c *Consumer) Handle(m Message) {
 	}
 }
 
-// Close ends the consumer and all who wait for it, and reports whether it was open.
+// Close stops the consumer and ends its waiting pulls. It reports whether it was open.
 func (c *Consumer) Close() bool {
 	if c.closed {
 		return false
@@ -177,5 +177,5 @@ func (c *Consumer) Close() bool {
 	return true
 }
 
-// EndPulls ends all pulls with a status, which may say what they did not get.
+// EndPulls ends all pulls with a status. If pending is set, it includes their remaining counts.
 func (c *Consumer) EndPulls(status string, pending bool) { c.pulls.end(c, status, pending) }

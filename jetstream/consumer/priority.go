@@ -17,7 +17,7 @@ import (
 type pin struct {
 	id    string
 	since time.Time
-	idle  clock.Timer // the pinned client has not asked for long
+	idle  clock.Timer // fires when the pinned client stops pulling
 }
 
 func (n *pin) begin(c *Consumer) { n.idle.Fire = func(int64) { n.clear(c, "timeout") } }
@@ -36,8 +36,8 @@ func (p *pull) rank() int {
 	return p.Priority
 }
 
-// refusesPriority checks what a pull says about groups. [J-103]
-func (c *Consumer) refusesPriority(r *pullRequest) string {
+// checkPriority returns the status for a pull with invalid priority options, or "". [J-103]
+func (c *Consumer) checkPriority(r *pullRequest) string {
 	p := c.cfg.PriorityPolicy
 	switch {
 	case p != api.PriorityOverflow && (r.MinPending > 0 || r.MinAcks > 0):
@@ -80,8 +80,8 @@ func (n *pin) noteRequest(c *Consumer, p *pull) {
 	}
 }
 
-// markMessage marks what a pinned client gets, and returns its id: a new one for whoever is to
-// be pinned with this message, "" for nobody.
+// markMessage adds the pin id to the header of a delivery, and returns the id: a new one if this
+// message pins the client, "" if nobody is pinned.
 func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
 	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" { // a pull that is a number names no group
 		return "", header
@@ -95,7 +95,7 @@ func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marke
 	return id, append(append([]byte{}, header[:len(header)-2]...), "Nats-Pin-Id: "+id+"\r\n\r\n"...)
 }
 
-// noteServed pins whoever was served first.
+// noteServed pins the first client that is served.
 func (n *pin) noteServed(c *Consumer, p *pull, id string) {
 	if id == n.id {
 		return
@@ -137,7 +137,7 @@ func (n *pin) advise(c *Consumer, subj, typ, id, reason string) {
 	})
 }
 
-// priorityGroup returns the one group that counts.
+// priorityGroup returns the first priority group, the only one in use.
 func (c *Consumer) priorityGroup() string {
 	if len(c.cfg.PriorityGroups) == 0 {
 		return ""
@@ -145,7 +145,7 @@ func (c *Consumer) priorityGroup() string {
 	return c.cfg.PriorityGroups[0]
 }
 
-// groups describes them.
+// groups returns the state of the priority groups for consumer info.
 func (q *pulls) groups(c *Consumer) []api.PriorityGroupState {
 	if c.priorityGroup() == "" {
 		return nil

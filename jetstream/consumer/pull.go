@@ -37,7 +37,7 @@ type pull struct {
 	bytes   int   // bytes left of MaxBytes
 	got     int   // messages delivered
 	expires int64 // Unix nanoseconds, 0 for never
-	beat    int64 // when to tell that it is still alive, 0 for never
+	beat    int64 // next heartbeat, 0 for never
 }
 
 // pulls are the requests of a consumer, in the order in which they are served.
@@ -54,7 +54,7 @@ func (q *pulls) begin(c *Consumer) {
 
 func (q *pulls) len() int { return len(q.list) }
 
-// parsePull reads the body of a pull: JSON, a number, or nothing that counts.
+// parsePull parses the body of a pull: JSON or a batch size. Anything else asks for one message.
 func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 	body = bytes.TrimSpace(body)
 	plain = true
@@ -82,22 +82,22 @@ func (c *Consumer) handlePull(m *Message) {
 		return
 	}
 	r, plain, err := parsePull(m.Payload)
-	if why := c.refusesPull(m, &r, plain, err); why != "" {
-		c.status(m.Reply, why)
+	if why := c.checkPull(m, &r, plain, err); why != "" {
+		c.sendStatus(m.Reply, why)
 		return
 	}
 	c.noteActivity()
 	q, now := &c.pulls, c.env.Clock.Now()
-	if why := c.refusesNoWait(&r); why != "" {
-		c.status(m.Reply, why)
+	if why := c.checkNoWait(&r); why != "" {
+		c.sendStatus(m.Reply, why)
 		return
 	}
 	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
-		q.sweep(c)
+		q.removeAbandoned(c)
 	}
 	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
 		if r.Heartbeat == 0 {
-			c.status(m.Reply, "409 Exceeded MaxWaiting")
+			c.sendStatus(m.Reply, "409 Exceeded MaxWaiting")
 		}
 		return
 	}
@@ -113,14 +113,14 @@ func (c *Consumer) handlePull(m *Message) {
 	q.list = append(q.list, p)
 	q.pin.noteRequest(c, p)
 	if c.Paused() {
-		q.drained(c)
+		q.endNoWait(c)
 	}
 	c.stream.Wake(c)
 }
 
-// refusesNoWait returns the status of a pull that does not wait and for which there
-// is nothing, or less than others wait for already.
-func (c *Consumer) refusesNoWait(r *pullRequest) string {
+// checkNoWait returns the status for a no_wait pull if there are no messages, or fewer than earlier
+// pulls wait for; otherwise "".
+func (c *Consumer) checkNoWait(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
 	}
@@ -144,9 +144,8 @@ func (q *pulls) numRequested() uint64 {
 	return n
 }
 
-// refusesPull returns the status of a pull that is refused, "" for one that is
-// not.
-func (c *Consumer) refusesPull(m *Message, r *pullRequest, plain bool, err error) string {
+// checkPull returns the status for an invalid pull, or "".
+func (c *Consumer) checkPull(m *Message, r *pullRequest, plain bool, err error) string {
 	cfg := c.cfg
 	switch {
 	case cfg.Push():
@@ -166,33 +165,32 @@ func (c *Consumer) refusesPull(m *Message, r *pullRequest, plain bool, err error
 	case plain:
 		return ""
 	}
-	return c.refusesPriority(r)
+	return c.checkPriority(r)
 }
 
-// status sends a status, which is a header and nothing else.
-func (c *Consumer) status(to []byte, line string) {
+// sendStatus sends a status message, which has a header and no payload.
+func (c *Consumer) sendStatus(to []byte, line string) {
 	c.stream.Send(to, nil, nil, []byte(api.HeaderVersion+" "+line+"\r\n\r\n"), nil)
 }
 
-// finishPull ends a pull with a status that says what it did not get.
+// finishPull ends a pull with a status that includes its remaining messages and bytes.
 func (c *Consumer) finishPull(p *pull, line string) {
 	c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
 		api.HeaderVersion, line, p.left, max(p.bytes, 0)), nil)
 }
 
-// ready reports whether somebody can be given a message. If there are messages for
-// nobody who asks, those who do not wait are told.
+// ready reports whether a waiting pull may be served. If none may, it ends the no_wait pulls.
 func (q *pulls) ready(c *Consumer) bool {
-	if q.target(c) >= 0 {
+	if q.nextToServe(c) >= 0 {
 		return true
 	}
-	q.drained(c)
+	q.endNoWait(c)
 	return false
 }
 
-// target finds the pull whose turn it is, -1 for none. [J-39]
+// nextToServe returns the index of the pull whose turn it is, -1 for none. [J-39]
 // [jetstream-consumers.md 10]
-func (q *pulls) target(c *Consumer) int {
+func (q *pulls) nextToServe(c *Consumer) int {
 	best := -1
 	for i, p := range q.list {
 		if !q.eligible(c, p) {
@@ -210,11 +208,11 @@ func (q *pulls) target(c *Consumer) int {
 
 // send sends a message to the pull whose turn it is.
 func (q *pulls) send(c *Consumer, d delivery) {
-	i := q.target(c)
+	i := q.nextToServe(c)
 	p := q.list[i]
 	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.ID != "" {
 		q.remove(i)
-		c.finishPull(p, "423 Nats-Wrong-Pin-Id") // whoever was pinned asks again without
+		c.finishPull(p, "423 Nats-Wrong-Pin-Id") // the client must pull again without the id
 		return
 	}
 	seq := c.state.State().Delivered.Consumer + 1
@@ -232,7 +230,7 @@ func (q *pulls) send(c *Consumer, d delivery) {
 		return
 	}
 	if !c.stream.Deliver(c.mustBeAgreed(d), p.reply, reply, c.record.Subject, header, payload) {
-		q.remove(i) // whoever asked is gone; the message goes to the next [J-40]
+		q.remove(i) // the requester is gone; the next pull gets the message [J-40]
 		return
 	}
 	q.pin.noteServed(c, p, id)
@@ -246,7 +244,7 @@ func (q *pulls) send(c *Consumer, d delivery) {
 	if p.Heartbeat > 0 {
 		p.beat = store.Later(c.env.Clock.Now(), p.Heartbeat)
 	}
-	if p.left == 0 || p.MaxBytes > 0 && p.bytes == 0 { // who asked has counted too
+	if p.left == 0 || p.MaxBytes > 0 && p.bytes == 0 { // no status: the client counts too
 		q.remove(len(q.list) - 1)
 		if p.MaxBytes > 0 && p.bytes > 0 {
 			c.finishPull(p, "409 Batch Completed")
@@ -261,21 +259,21 @@ func (q *pulls) remove(i int) {
 	q.list = q.list[:len(q.list)-1]
 }
 
-// drained ends the pulls that do not wait.
-func (q *pulls) drained(c *Consumer) {
+// endNoWait ends the no_wait pulls.
+func (q *pulls) endNoWait(c *Consumer) {
 	for i := 0; i < len(q.list); {
 		p := q.list[i]
 		if p.NoWait && (p.expires == 0 || p.got > 0) {
 			q.remove(i)
-			c.status(p.reply, "404 No Messages")
+			c.sendStatus(p.reply, "404 No Messages")
 			continue
 		}
 		i++
 	}
 }
 
-// sweep takes out the pulls that nobody waits for any more.
-func (q *pulls) sweep(c *Consumer) {
+// removeAbandoned removes the pulls whose reply subject has no interest.
+func (q *pulls) removeAbandoned(c *Consumer) {
 	acc := c.env.Account
 	for i := 0; i < len(q.list); {
 		if acc.HasInterest(q.list[i].reply) {
@@ -286,8 +284,7 @@ func (q *pulls) sweep(c *Consumer) {
 	}
 }
 
-// expire ends pulls whose time is up, and tells others that the consumer is
-// alive. [J-41]
+// expire ends expired pulls and sends the heartbeats that are due. [J-41]
 func (q *pulls) expire(c *Consumer, now int64) {
 	next := int64(0)
 	sooner := func(at int64) {
@@ -304,7 +301,7 @@ func (q *pulls) expire(c *Consumer, now int64) {
 			continue
 		}
 		if p.beat > 0 && p.beat <= now {
-			if !c.beat(p.reply, "") {
+			if !c.sendHeartbeat(p.reply, "") {
 				q.remove(i)
 				continue
 			}
@@ -319,8 +316,9 @@ func (q *pulls) expire(c *Consumer, now int64) {
 	}
 }
 
-// beat sends a heartbeat with how far the consumer is.
-func (c *Consumer) beat(to []byte, stalled string) bool {
+// sendHeartbeat sends a heartbeat with the consumer's position, and reports whether it had a
+// receiver.
+func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 	st := c.state.State()
 	b := fmt.Appendf(nil, "%s 100 Idle Heartbeat\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n", api.HeaderVersion, st.Delivered.Consumer, st.Delivered.Stream)
 	if stalled != "" {
@@ -337,7 +335,7 @@ func (q *pulls) end(c *Consumer, line string, pending bool) {
 		if pending {
 			c.finishPull(p, line)
 		} else {
-			c.status(p.reply, line)
+			c.sendStatus(p.reply, line)
 		}
 	}
 	q.list = nil

@@ -15,15 +15,15 @@ const (
 	maxWindow   = 32 << 20
 )
 
-// push sends without being asked. [J-46]
+// push is the delivery state of a push consumer. [J-46]
 type push struct {
 	c       *Consumer
 	subject []byte
-	bound   bool        // somebody listens
+	bound   bool        // the deliver subject has a subscriber
 	unwatch func()      // ends the watch for subscriptions, nil if there is none
 	beatAt  clock.Timer // the next heartbeat
 	rate    clock.Timer // until more may be sent
-	allowed int64       // Unix nanoseconds at which the rate limit has made up for what was sent
+	allowed int64       // Unix nanoseconds until which the rate limit is used up
 
 	// Flow control.
 	window   int
@@ -45,8 +45,8 @@ func (p *push) watch() {
 		return
 	}
 	p.unwatch = p.c.env.Interest.watch(p.c)
-	p.check()
-	p.arm()
+	p.checkInterest()
+	p.armHeartbeat()
 }
 
 func (p *push) stop() {
@@ -57,11 +57,10 @@ func (p *push) stop() {
 	}
 }
 
-// check finds out whether the consumer's own receivers listen: subscriptions to exactly
-// the deliver subject, in the deliver group if there is one. Somebody who watches `>`
-// is not one of them, and would get what is meant for a worker that is away.
-// [jetstream-consumers.md 8]
-func (p *push) check() {
+// checkInterest updates bound. Only subscriptions to exactly the deliver subject count, in the
+// deliver group if there is one: a subscriber to `>` would otherwise take the messages of an absent
+// worker. [jetstream-consumers.md 8]
+func (p *push) checkInterest() {
 	c := p.c
 	if c.closed || !c.cfg.Push() {
 		return
@@ -73,14 +72,14 @@ func (p *push) check() {
 	p.bound = bound
 	if bound {
 		p.out, p.asked = 0, ""
-		p.arm()
+		p.armHeartbeat()
 		c.stream.Wake(c)
 	}
 	c.noteActivity()
 }
 
-// arm sets the next heartbeat.
-func (p *push) arm() {
+// armHeartbeat schedules the next heartbeat.
+func (p *push) armHeartbeat() {
 	if hb := p.c.cfg.Heartbeat; hb > 0 {
 		p.c.env.Clock.Set(&p.beatAt, store.Later(p.c.env.Clock.Now(), hb))
 	}
@@ -88,28 +87,28 @@ func (p *push) arm() {
 
 // heartbeat sends a heartbeat when nothing was delivered.
 func (p *push) heartbeat() {
-	p.arm()
+	p.armHeartbeat()
 	if !p.bound {
 		return
 	}
 	stalled := ""
-	if p.full() || p.answersAreAcks() {
+	if p.isWindowFull() || p.answersAreAcks() {
 		stalled = p.asked
 	}
-	p.c.beat(p.subject, stalled)
-	p.askedAt = 0 // what it asked for last may have been lost with a link
-	p.drained()
+	p.c.sendHeartbeat(p.subject, stalled)
+	p.askedAt = 0 // the last request may have been lost with a link
+	p.requestAcks()
 }
 
-// full reports whether flow control holds the consumer back.
-func (p *push) full() bool { return p.c.cfg.FlowControl && p.out >= p.window }
+// isWindowFull reports whether flow control holds the consumer back.
+func (p *push) isWindowFull() bool { return p.c.cfg.FlowControl && p.out >= p.window }
 
 // answersAreAcks reports whether the answers of flow control are acknowledgements. [J-106]
 func (p *push) answersAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
-// drained asks what has arrived, where nothing else tells: there may be nothing
-// more to send for long, or nothing may be sent before it is known.
-func (p *push) drained() {
+// requestAcks sends a flow control request if its reply is the only way to get pending messages
+// acknowledged. No further delivery may come soon to trigger one, or be allowed before then.
+func (p *push) requestAcks() {
 	st := p.c.state.State()
 	if p.answersAreAcks() && p.asked == "" && st.NumPending() > 0 && p.askedAt != st.Delivered.Consumer {
 		p.requestFlow()
@@ -117,10 +116,10 @@ func (p *push) drained() {
 }
 
 // ready reports whether a message may be sent now.
-func (p *push) ready() bool { return p.bound && !p.full() }
+func (p *push) ready() bool { return p.bound && !p.isWindowFull() }
 
-// isTooEarly reports whether the rate limit holds back a message of so many bytes, and
-// wakes the consumer when it does no more.
+// isTooEarly reports whether the rate limit holds back a message of size bytes. If so, it wakes the
+// consumer when the message may be sent.
 func (p *push) isTooEarly(size int) bool {
 	now := p.c.env.Clock.Now()
 	if p.c.cfg.RateLimit == 0 {
@@ -150,7 +149,7 @@ func (p *push) burst() int64 {
 	return p.c.env.MaxPayload
 }
 
-// send sends the message in hand and reports whether it could.
+// send sends the loaded message and reports whether it could.
 func (p *push) send(d delivery) bool {
 	c := p.c
 	seq := c.state.State().Delivered.Consumer + 1
@@ -166,28 +165,28 @@ func (p *push) send(d delivery) bool {
 	}
 	if !c.stream.Deliver(c.mustBeAgreed(d), p.subject, reply, c.record.Subject, header, payload) {
 		p.bound = false
-		c.stream.Enqueue(p.check)
+		c.stream.Enqueue(p.checkInterest)
 		return false
 	}
 	c.redelivery.dequeue(d.seq)
 	c.advance(d)
 	c.recordDelivery(d, seq)
-	p.arm()
+	p.armHeartbeat()
 	if c.cfg.FlowControl {
-		p.sent(size)
+		p.countSent(size)
 	}
 	return true
 }
 
-// sent counts what was sent, and asks how far the client is.
-func (p *push) sent(size int) {
+// countSent adds a delivery to the window, and sends a flow control request if one is due.
+func (p *push) countSent(size int) {
 	p.out += size
 	if p.asked == "" && (p.out > p.window/2 || p.answersAreAcks() && 2*p.c.state.State().NumPending() >= p.c.unacked) {
 		p.requestFlow()
 	}
 }
 
-// requestFlow has the client say when it has got here.
+// requestFlow sends a flow control request.
 func (p *push) requestFlow() {
 	const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	var id [4]byte

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// redelivery is what a consumer waits to have acknowledged, and what it delivers
-// again. [J-45] [jetstream-consumers.md 12]
+// redelivery tracks the ack waits of a consumer and its queue of redeliveries. [J-45]
+// [jetstream-consumers.md 12]
 type redelivery struct {
 	timer  clock.Timer
 	queue  []uint64 // to be delivered again, in this order
@@ -27,7 +27,7 @@ func (r *redelivery) begin(c *Consumer) {
 
 func (r *redelivery) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 
-// recover takes up what was delivered before a restart.
+// recover resumes the ack waits of messages delivered before a restart.
 func (r *redelivery) recover(c *Consumer) {
 	if c.state.State().NumPending() > 0 {
 		r.expire(c, c.env.Clock.Now())
@@ -57,8 +57,8 @@ func (r *redelivery) watch(c *Consumer, d delivery, now int64) {
 	}
 }
 
-// postpone has a pending message delivered again at a time of its own, after a
-// restart too: its delivery counts as that much later.
+// postpone moves a pending message's redelivery to at. It shifts the stored delivery time, so the
+// change survives a restart.
 func (r *redelivery) postpone(c *Consumer, seq uint64, at int64) {
 	n := c.countDeliveries(seq)
 	c.propose(Change{Kind: Deliver, Delivery: store.Delivery{
@@ -103,8 +103,7 @@ func (r *redelivery) expire(c *Consumer, now int64) {
 	}
 }
 
-// queueAgain queues a message to be delivered once more, unless it has been often
-// enough.
+// queueAgain queues a message for redelivery, or gives it up if it has reached max_deliver.
 func (r *redelivery) queueAgain(c *Consumer, seq uint64) {
 	if limit := c.cfg.MaxDeliver; limit > 0 && c.countDeliveries(seq) >= uint64(limit) {
 		c.giveUp(seq)
@@ -117,10 +116,10 @@ func (r *redelivery) queueAgain(c *Consumer, seq uint64) {
 	r.queue = append(r.queue, seq)
 }
 
-// giveUp ends a message that was delivered as often as it may be.
+// giveUp stops the redelivery of a message that has reached max_deliver.
 func (c *Consumer) giveUp(seq uint64) {
 	n := c.countDeliveries(seq)
-	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention // whose messages stay for those who look for dead letters
+	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention // such streams keep the message for dead-letter handlers
 	if c.propose(Change{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
@@ -144,7 +143,7 @@ func (r *redelivery) pick(c *Consumer) (delivery, bool) {
 		case err == nil:
 			return delivery{seq, c.countDeliveries(seq) + 1}, true
 		case errors.Is(err, store.ErrAway), !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
-			c.tryAgain()
+			c.retryRead()
 			return delivery{}, false
 		}
 		r.pop()
@@ -171,7 +170,7 @@ func (r *redelivery) dequeue(seq uint64) {
 	}
 }
 
-// unqueue takes a message out that is wanted later than it was.
+// unqueue removes a message whose redelivery is postponed from the queue.
 func (r *redelivery) unqueue(seq uint64) {
 	if _, ok := r.queued[seq]; ok {
 		delete(r.queued, seq)
@@ -187,8 +186,7 @@ func (r *redelivery) pop() {
 	}
 }
 
-// queueAll queues everything that is pending, at once: the deliver subject is another
-// one.
+// queueAll queues all pending messages at once, after the deliver subject has changed.
 func (r *redelivery) queueAll(c *Consumer) {
 	var seqs []uint64
 	c.state.State().EachPending(func(p store.Pending) bool {

@@ -9,8 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// WaitsFor returns the messages before a sequence whose acknowledgement the consumer
-// waits for, or that it has given up.
+// WaitsFor returns the sequences below before that are unacknowledged or given up.
 func (c *Consumer) WaitsFor(before uint64) (list []uint64) {
 	st := c.state.State()
 	st.EachPending(func(w store.Pending) bool {
@@ -29,20 +28,20 @@ func (c *Consumer) WaitsFor(before uint64) (list []uint64) {
 	return list
 }
 
-// wantsOnly reports whether the consumer wants nothing that a filter does not match.
+// wantsOnly reports whether filter covers all of the consumer's filters.
 func (c *Consumer) wantsOnly(filter string) bool {
-	return !slices.ContainsFunc(filtersOr(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
+	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
-// NotePurge follows a purge of the messages that a filter matches, "" for all. left is the
-// first one that is left of them, first that of the stream. [jetstream-api.md 6.3]
+// NotePurge updates the consumer after a purge by filter, "" for all. left is the first remaining
+// message that matches the filter, first is the stream's first. [jetstream-api.md 6.3]
 func (c *Consumer) NotePurge(filter string, left, first uint64) {
 	c.Recount()
 	c.ForgetGone()
 	switch {
 	case filter == "" || c.wantsOnly(filter):
 		c.skipRemoved(left)
-	case filtersOverlap(filtersOr(c.cfg), filter):
+	case filtersOverlap(filtersOrAll(c.cfg), filter):
 		c.skipRemoved(first)
 	default:
 		c.skipRemoved(0)
@@ -54,8 +53,8 @@ func filtersOverlap(filters []string, with string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, with) })
 }
 
-// skipRemoved forgets what is pending and gone, and goes past what is gone: there is
-// nothing for the consumer before first. 0 leaves it where it is.
+// skipRemoved forgets pending messages that were removed, and advances the consumer to first,
+// before which it has no messages. If first is 0 the position stays.
 func (c *Consumer) skipRemoved(first uint64) {
 	for _, seq := range c.WaitsFor(math.MaxUint64) {
 		if c.isRemoved(seq) {
@@ -73,14 +72,14 @@ func (c *Consumer) skipRemoved(first uint64) {
 	c.stream.Wake(c)
 }
 
-// TracksRemovals reports whether it matters to the consumer that single messages are removed.
+// TracksRemovals reports whether the consumer must be notified of single removals.
 func (c *Consumer) TracksRemovals() bool {
 	st := c.state.State()
 	return st.NumPending() > 0 || len(st.Redelivered) > 0 || len(c.last.seqs) > 0
 }
 
-// NoteRemoved ends what the consumer waits for, and forgets what it has given up or was to
-// deliver: the message is gone.
+// NoteRemoved forgets a removed message, whether it was pending, given up or in the
+// last_per_subject list.
 func (c *Consumer) NoteRemoved(seq uint64) {
 	if c.last.remove(seq, seq) {
 		c.Recount()
@@ -93,8 +92,7 @@ func (c *Consumer) NoteRemoved(seq uint64) {
 	}
 }
 
-// Needs reports whether the consumer still has to deliver a message, or to hear of
-// it.
+// Needs reports whether a message is undelivered, unacknowledged or given up for this consumer.
 func (c *Consumer) Needs(seq uint64, subj []byte) bool {
 	st := c.state.State()
 	if !c.Wants(subj) || seq < c.start {
@@ -110,7 +108,7 @@ func (c *Consumer) Needs(seq uint64, subj []byte) bool {
 	return gaveUp
 }
 
-// IsDone reports whether the consumer wanted a message and is through with it.
+// IsDone reports whether the consumer wanted a message and no longer needs it.
 func (c *Consumer) IsDone(seq uint64, subj []byte) bool {
 	return c.Wants(subj) && seq >= c.start && !c.Needs(seq, subj)
 }

@@ -10,7 +10,7 @@ type replay struct {
 	until  uint64 // the last message that is spaced; later ones are live
 	last   int64  // time of the message before, Unix nanoseconds
 	sentAt int64
-	held   bool // the message in hand waits for its time
+	held   bool // the loaded message is not due yet
 	timer  clock.Timer
 }
 
@@ -23,8 +23,8 @@ func (r *replay) begin(c *Consumer) {
 
 func (r *replay) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
 
-// isDue reports whether the message in hand may be delivered now, and wakes the
-// consumer when it may.
+// isDue reports whether the loaded message may be delivered now. If not, it wakes the consumer when
+// it may.
 func (r *replay) isDue(c *Consumer) bool {
 	if c.record.Seq > r.until {
 		return true

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// startOf finds the first sequence that a consumer is to deliver, and for last
-// per subject where it goes on. [J-34] [jetstream-consumers.md 6]
+// startOf returns the first sequence that a consumer delivers. For last_per_subject it also sets
+// resume. [J-34] [jetstream-consumers.md 6]
 func (c *Consumer) startOf(cfg *api.ConsumerConfig, resume *uint64) uint64 {
 	st := c.env.Messages.State()
 	first, last := max(st.FirstSeq, 1), st.LastSeq
@@ -26,7 +26,7 @@ func (c *Consumer) startOf(cfg *api.ConsumerConfig, resume *uint64) uint64 {
 		if ones := c.lastPerSubject(store.NewFilter(cfg.Filters()...), last); len(ones) > 0 {
 			return ones[0]
 		}
-		return max(last, first) // which it does not want: it goes on behind it
+		return max(last, first) // no match: delivery continues after it
 	}
 	return first
 }

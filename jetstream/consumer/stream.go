@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stream is what a consumer needs of its stream. All of it but Receive and Enqueue is
-// called on the stream's goroutine.
+// Stream is what a consumer needs of its stream. All methods but Receive and Enqueue are called on
+// the stream's goroutine.
 type Stream interface {
 	// Config returns the configuration in force.
 	Config() *api.StreamConfig
@@ -22,25 +22,25 @@ type Stream interface {
 	LastSeq() uint64
 	LastAgreed() uint64
 
-	// Propose has a change of a consumer's state agreed on and applied, and returns
-	// what it counts.
+	// Propose applies a change to a consumer's state as part of this turn, and returns its count; see
+	// ChangeKind.
 	Propose(state store.Consumer, ch Change) (count uint64)
-	// SaveConsumer has what is known of a consumer survive a restart.
+	// SaveConsumer writes or removes a consumer's metadata.
 	SaveConsumer(n layout.ConsumerNote) error
 	// Confirm sends an empty message when all changes of this turn are durable.
 	Confirm(reply []byte)
-	// Release removes a message that a consumer is through with, if no other one needs
-	// it. subj may be nil if it is not known.
+	// Release removes a message that a consumer is done with, unless another one needs it. subj may be
+	// nil if it is not known.
 	Release(by *Consumer, seq uint64, subj []byte)
-	// ReleaseAll does the same for all messages that filters match: a consumer wants
-	// others than before.
+	// ReleaseAll does the same for all messages that filters match, after a consumer's filters or
+	// position have changed.
 	ReleaseAll(filters []string)
 
 	// Send publishes a message and reports whether anybody gets it. shown is the
 	// subject that the receiver sees, nil for to.
 	Send(to, reply, shown, header, payload []byte) bool
-	// Deliver is Send for a stored message. If that counts, it waits until the delivery is
-	// known to all copies of the stream.
+	// Deliver is like Send for a stored message. If counts is set, the message is held until the
+	// copies of the stream have agreed on the delivery.
 	Deliver(counts bool, to, reply, shown, header, payload []byte) bool
 	// Advise publishes an event; see advisory.Publish.
 	Advise(subj, typ string, body func(advisory.Event) any)
@@ -49,12 +49,12 @@ type Stream interface {
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
 	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
 
-	// Receive takes a message for the consumer from a client: its Handle gets it in the
-	// stream's next turn. It reports whether there was room.
+	// Receive queues a client's message for the consumer's Handle in the stream's next turn. It
+	// reports whether there was room.
 	Receive(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
-	// Enqueue has a function run in the stream's next turn.
+	// Enqueue runs fn in the stream's next turn.
 	Enqueue(fn func())
-	// Wake has the consumer's Deliver called at the end of this turn or the next.
+	// Wake schedules the consumer's Deliver for the end of this turn or the next.
 	Wake(c *Consumer)
 	// Delete ends and deletes the consumer.
 	Delete(c *Consumer)
@@ -71,12 +71,12 @@ type Env struct {
 	FS       vfs.FS
 	Dir      string // the stream's folder, "" if it is in memory
 	Interest *Interest
-	Traced   bool // what becomes of traced messages is reported, see package lifecycle
+	Traced   bool // lifecycle tracing is on, see package lifecycle
 
 	Domain        string
 	FullAddresses bool  // subjects of acknowledgements name domain and account
 	MaxPayload    int64 // the server's, in bytes
-	// MaxAckPending returns what server and account allow a consumer, 0 for anything.
+	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
 	MaxAckPending func() int
 }
 
@@ -100,7 +100,7 @@ const (
 	Reset                     // State
 )
 
-// Apply changes a state and returns what the change counts.
+// Apply applies the change to a state and returns its count; see ChangeKind.
 func (ch *Change) Apply(to store.Consumer) (count uint64) {
 	done := false
 	switch ch.Kind {
