@@ -10,9 +10,9 @@ import (
 
 var serviceReply = []byte(protocol.ServiceReplyPrefix)
 
-// ForwardReply takes the answer to a mapped reply a step further: to the cluster that
-// asked if it was given here, to the server that asked if it came by a gateway,
-// and from there as the reply's own subject to whoever waits for it. [gateway.md 8.3]
+// ForwardReply moves an answer to a mapped reply one hop: from here to the requester's cluster,
+// from a gateway to the requester's server, and there to the subscribers of the original reply
+// subject. [gateway.md 8.3]
 func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	cluster, server, plain := gatewayreply.Split(msg.Subject)
 	home := string(cluster) == m.clusterHash
@@ -30,9 +30,8 @@ func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	return m.deliverReply(p, msg, plain)
 }
 
-// sendToOrigin sends an answer to the cluster that asked, whatever it is interested
-// in. It may ask for an answer in turn: who acknowledges a stream's message waits
-// for that to be confirmed. [G-26] [G-27]
+// sendToOrigin sends an answer to the requester's cluster, regardless of its interest. The answer
+// may have a reply subject itself, as a confirmed acknowledgement does. [G-26] [G-27]
 func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string) (delivered bool) {
 	for _, c := range *m.outbound.Load() {
 		if c.remote.hash == cluster {

@@ -22,9 +22,9 @@ type Conn struct {
 	// Owned by the read loop.
 	core.Operations
 	accounts link.AccountCache
-	urls     []string // of this cluster, as an accepted connection was told
+	urls     []string // of this cluster, as sent on an accepted connection
 
-	info       atomic.Pointer[protocol.Info] // what the other server said of itself
+	info       atomic.Pointer[protocol.Info] // the other server's INFO
 	registered atomic.Bool
 	authTimer  atomic.Pointer[time.Timer]
 
@@ -46,13 +46,13 @@ func (m *Manager) newConn(nc net.Conn, r *remote) *Conn {
 // Core returns the connection itself.
 func (c *Conn) Core() *core.Conn { return c.conn }
 
-// Info returns what the other server said of itself, nil before it did.
+// Info returns the other server's INFO, nil before it has arrived.
 func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
 // Outbound reports whether this server dialed.
 func (c *Conn) Outbound() bool { return c.remote != nil }
 
-// Configured reports whether the other cluster is.
+// Configured reports whether the other cluster is in the configuration.
 func (c *Conn) Configured() bool {
 	info := c.info.Load()
 	return info != nil && c.manager.configured(info.Gateway)
@@ -77,7 +77,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return protocol.ErrClientError
 	}
 	if !c.registered.Load() && op != protocol.OpOK {
-		return link.CloseSilently(protocol.ProtocolViolation) // nobody knows yet whose it is
+		return link.CloseSilently(protocol.ProtocolViolation) // the other server is not identified yet
 	}
 	if c.Outbound() {
 		return c.handleInterest(op, p)
@@ -91,13 +91,13 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil
 }
 
-// Refused logs what the other server sent. Nobody traces what it may not send.
+// Refused logs input that the parser refused. Such messages are not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogRefused(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 
-// infoTimeout is how long a server may take to say who it is. The cluster's other
-// addresses are tried only then, so it is shorter than a wait for pings.
+// infoTimeout is how long a server may take to send its INFO. It is shorter than the ping timeout,
+// because the cluster's other addresses are tried only afterwards.
 const infoTimeout = 5 * time.Second
 
 // awaitInfo closes a dialed connection if the other server sends no INFO in time.
@@ -105,7 +105,7 @@ func (c *Conn) awaitInfo() {
 	c.authTimer.Store(time.AfterFunc(infoTimeout, func() { c.conn.Close(protocol.StaleConnection) }))
 }
 
-// stopTimer ends the wait for what a server has to say first.
+// stopTimer stops the handshake timeout.
 func (c *Conn) stopTimer() {
 	if t := c.authTimer.Swap(nil); t != nil {
 		t.Stop()
@@ -135,11 +135,11 @@ func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 	return protocol.AppendRouteMsg(dst, m)
 }
 
-// sentAccounts is the set of accounts of which the other server has had everything.
+// sentAccounts is the set of accounts whose whole interest was sent to the other server.
 type sentAccounts struct {
 	mu       sync.Mutex
 	accounts map[string]bool
-	absent   map[string]bool // that do not exist here, and it heard so
+	absent   map[string]bool // accounts already reported as not existing here
 }
 
 // add adds an account, and reports whether it was there before.
@@ -158,7 +158,8 @@ func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
 // maxAbsent bounds the memory of accounts that do not exist.
 const maxAbsent = 10000
 
-// noteAbsent notes that an account does not exist and reports whether it is news. [G-19]
+// noteAbsent records that an account does not exist, and reports whether this is the first time.
+// [G-19]
 func (t *sentAccounts) noteAbsent(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

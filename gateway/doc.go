@@ -1,15 +1,14 @@
-// Package gateway joins clusters. Every server has one connection to each other
-// cluster, on which it sends messages, and takes any number of them, on which it
-// receives messages and announces the interest of its whole cluster.
+// Package gateway joins clusters. Every server dials one connection to each other cluster, on which
+// it sends messages. It accepts any number of connections, on which it receives messages and
+// announces the interest of its whole cluster.
 //
 // It is a part of the server, and its names may change: programs embed package server.
 //
-// A [Manager] listens and dials: the clusters that are configured, and those that
-// others announce. A [Conn] is one connection, [Conn.Outbound] or inbound: unlike on
-// routes, the two ends differ. What comes by a gateway stays in the cluster, but for
-// answers, which find their way back to the server that asked by the reply subject that
-// was mapped for them.
+// A [Manager] listens, and dials the clusters that are configured or announced by others. A [Conn]
+// is one connection, [Conn.Outbound] or inbound: unlike on routes, the two ends differ. A message
+// from a gateway stays in the cluster, except for answers, which follow their mapped reply subject
+// back to the requester's server.
 //
-// Every account is interest-only from the beginning, as with all servers since
-// 2.9: a cluster is sent what it has said it is interested in. [gateway.md 5]
+// Every account is interest-only from the start, as on all servers since 2.9: a cluster is sent
+// only what it has announced interest in. [gateway.md 5]
 package gateway

@@ -10,15 +10,15 @@ import (
 	"github.com/midge-nats/midge/internal/token"
 )
 
-// AddTargets has a message sent to each other cluster with interest in it, the nearest
-// first. A queue group is served once: here if it has members here, or else by
-// the nearest cluster that has. [G-23] [gateway.md 6]
+// AddTargets adds each other cluster with interest in a message to its targets, the nearest first.
+// A queue group is served once: here if it has members here, otherwise by the nearest cluster that
+// has some. [G-23] [gateway.md 6]
 func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) {
 	list := *m.outbound.Load()
 	if len(list) == 0 {
 		return
 	}
-	known := memoryOf(p, msg.Account)
+	known := matchCacheOf(p, msg.Account)
 	var names [8]string
 	assigned := names[:0] // queue groups, one cluster after the other
 	var reply []byte      // as other clusters get it
@@ -44,9 +44,9 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 	}
 }
 
-// mappedReply returns the reply under which other clusters are to answer a message, nil
-// for its own. It says which server asked where the subscription to the reply is new:
-// other clusters may not have heard of it yet. [G-26]
+// mappedReply returns the reply subject that other clusters get for a message, nil if it is
+// unchanged. If the subscription to the reply is recent, other clusters may not know it yet, so the
+// mapped subject names this server. [G-26]
 func (m *Manager) mappedReply(p *core.Publisher, msg *core.Msg) []byte {
 	if len(msg.Reply) == 0 || gatewayreply.Is(msg.Reply) || !p.HasRecentSubscription(msg.Account, msg.Reply, gatewayreply.Life) {
 		return nil

@@ -58,7 +58,7 @@ func (c *Conn) secure(tc *tls.Conn, limit time.Duration) bool {
 	return true
 }
 
-// handleConnect checks who dials. [G-3] [G-5] [G-6]
+// handleConnect validates the dialing server's CONNECT. [G-3] [G-5] [G-6]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.Outbound() {
 		return link.CloseSilently(protocol.ProtocolViolation)
@@ -80,8 +80,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// handleInfo registers the other server with its first INFO; later ones bring
-// news of it, of other clusters or of what it wants.
+// handleInfo registers the other server on its first INFO. Later ones carry updates about it, its
+// interest or other clusters.
 func (c *Conn) handleInfo(arg []byte) error {
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
@@ -102,7 +102,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	c.registered.Store(true)
 	m := c.manager
 	m.registerInbound(c)
-	m.HeardOf(info.Gateway, info.GatewayURLs) // [G-8], before the gossip: of two that come at once one hears of the other
+	m.HeardOf(info.Gateway, info.GatewayURLs) // [G-8], before the gossip, so that of two simultaneous arrivals one learns of the other
 	m.deps.Broker.Log().Noticef("%s - Inbound gateway connection from %q (%s) registered", c.conn, info.Gateway, info.ServerID)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
@@ -114,7 +114,8 @@ func (c *Conn) handleInfo(arg []byte) error {
 	return nil
 }
 
-// handleGreeting checks who was reached and introduces this server. [G-2] [G-4]
+// handleGreeting checks that the dialed server is in the right cluster, and introduces this one.
+// [G-2] [G-4]
 func (c *Conn) handleGreeting(info *protocol.Info) error {
 	m, want := c.manager, c.remote.name
 	switch {

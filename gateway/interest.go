@@ -17,8 +17,8 @@ type mode uint8
 
 const (
 	modeNone          mode = iota // nothing yet: only groups are served
-	modeTransitioning             // it is telling
-	modeInterestOnly              // it has told everything
+	modeTransitioning             // it is sending its interest
+	modeInterestOnly              // it has sent all its interest
 )
 
 // InterestOnly is the mode of an account whose whole interest has been sent.
@@ -37,7 +37,7 @@ func (m mode) String() string {
 
 // remoteInterest is what another cluster is interested in.
 type remoteInterest struct {
-	// changed is called for each begin and end, in their order. Immutable.
+	// changed is called, in order, whenever an interest begins or ends. Immutable.
 	changed func(account string, i link.Interest, by int32)
 
 	mu       sync.RWMutex // guards the fields below
@@ -45,10 +45,10 @@ type remoteInterest struct {
 	ended    bool // the connection is gone
 }
 
-// accountInterest is what it wants in one account.
+// accountInterest is another cluster's interest in one account.
 type accountInterest struct {
 	mode    atomic.Uint32 // a mode
-	none    atomic.Bool   // it has said that it wants nothing
+	none    atomic.Bool   // it has declared no interest in the account
 	subs    *sublist.Sublist[*interestEntry]
 	entries map[string]*interestEntry
 	queues  int
@@ -63,7 +63,7 @@ func (w *remoteInterest) in(account string) *accountInterest {
 	return w.accounts[account]
 }
 
-// match returns the interest in a subject of an account, as counting does.
+// match returns the effective interest in a subject of an account; see findCounting.
 func (w *remoteInterest) match(account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
 	i := w.in(account)
 	if i == nil {
@@ -72,8 +72,8 @@ func (w *remoteInterest) match(account string, subject []byte) (plain bool, grou
 	return i.findCounting(i.subs.Match(subject))
 }
 
-// findCounting returns what counts of the interest in a subject: plain is set if there is a
-// plain subscription. [G-12] [G-14]
+// findCounting returns the part of a match that takes effect: plain is set if there is a plain
+// subscription. [G-12] [G-14]
 func (i *accountInterest) findCounting(r *sublist.Result[*interestEntry]) (plain bool, groups []sublist.Group[*interestEntry]) {
 	if i.none.Load() {
 		return false, nil
@@ -81,7 +81,7 @@ func (i *accountInterest) findCounting(r *sublist.Result[*interestEntry]) (plain
 	return len(r.Plain) > 0 && i.isComplete(), r.Queues
 }
 
-// isComplete reports whether the other cluster has told everything.
+// isComplete reports whether the other cluster has sent all its interest.
 func (i *accountInterest) isComplete() bool { return mode(i.mode.Load()) == modeInterestOnly }
 
 // has reports whether the other cluster has named exactly this subject and queue group.
@@ -105,8 +105,8 @@ func (w *remoteInterest) accountLocked(account string) *accountInterest {
 	return i
 }
 
-// add stores an interest. A plain one counts only once the other server has
-// begun to tell all. [G-12]
+// add stores an interest. A plain one takes effect only once the other server has begun to send all
+// its interest. [G-12]
 func (w *remoteInterest) add(account, key string, v *interestEntry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -162,8 +162,7 @@ func (w *remoteInterest) setMode(account string, m mode) {
 	i.none.Store(false)
 }
 
-// setNone notes that the other cluster wants nothing in an account, or does so
-// no more. [G-20]
+// setNone records whether the other cluster has declared no interest in an account. [G-20]
 func (w *remoteInterest) setNone(account string, none bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -208,7 +207,7 @@ func (m *Manager) HasSubscription(acc *core.Account, subject []byte, queue strin
 // Account is what another cluster wants in an account, for monitoring.
 type Account struct {
 	Name   string
-	Mode   string // as real servers call it
+	Mode   string // as nats-server names it
 	Plain  int
 	Queues int
 }

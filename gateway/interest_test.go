@@ -11,7 +11,7 @@ import (
 func TestWants(t *testing.T) {
 	heard := make(map[link.Interest]int32) // what leafnodes are told
 	c := new(Conn)
-	w, known := &c.interest, new(memory)
+	w, known := &c.interest, new(matchCache)
 	w.changed = func(_ string, i link.Interest, by int32) {
 		if heard[i] += by; heard[i] == 0 {
 			delete(heard, i)

@@ -36,8 +36,8 @@ type Deps struct {
 	// InterestChanged is called for each subject that another cluster begins (1) or ceases
 	// (-1) to be interested in.
 	InterestChanged func(account string, i link.Interest, by int32)
-	// AccountChanged is called when all interest of another cluster in an account counts
-	// from now on, or nothing of it.
+	// AccountChanged is called when all of another cluster's interest in an account takes effect, or
+	// ceases to.
 	AccountChanged func(account string)
 }
 
@@ -54,12 +54,12 @@ type Manager struct {
 
 	outbound atomic.Pointer[[]*Conn] // registered, the nearest first
 
-	tallies link.Tallies // what other clusters are told of
+	tallies link.Tallies // the interest announced to other clusters
 
 	mu      sync.Mutex         // guards the fields below
 	remotes map[string]*remote // by gateway name
 	inbound map[*Conn]struct{} // registered
-	urls    []string           // that others were told last
+	urls    []string           // as last announced to other clusters
 }
 
 // New makes a manager. It opens nothing.
@@ -80,11 +80,10 @@ func New(deps Deps, s *Settings) *Manager {
 	return m
 }
 
-// settings returns those in force: a reload makes new ones.
+// settings returns the current settings. A reload replaces them.
 func (m *Manager) settings() *Settings { return m.current.Load() }
 
-// Apply makes other settings count, of which only certificates may differ: for
-// connections that are made from now on.
+// Apply installs new settings for future connections. Only certificates may differ.
 func (m *Manager) Apply(next *Settings) { m.current.Store(next) }
 
 // Listen opens the gateway port.
@@ -124,7 +123,7 @@ func (m *Manager) Inbound() []*Conn {
 	return list
 }
 
-// configured reports whether a cluster is.
+// configured reports whether a cluster is in the configuration.
 func (m *Manager) configured(name string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

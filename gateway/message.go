@@ -15,8 +15,8 @@ func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	}})
 }
 
-// Admit lets in every message of an account that is known here. The other cluster is
-// told once of one that is not. [G-19]
+// Admit accepts every message of a known account. An unknown account is reported to the other
+// cluster once. [G-19]
 func (c *Conn) Admit(m *core.Msg, p *protocol.Parser) (publish bool, err error) {
 	if m.Account == nil && c.sent.noteAbsent(string(p.Account)) {
 		c.conn.Reply(protocol.AppendAccountUnsub(nil, string(p.Account)))

@@ -22,7 +22,7 @@ type remote struct {
 	config  *Remote // nil unless configured
 
 	// Guarded by the manager's mu.
-	learned map[string]bool // addresses that its servers told
+	learned map[string]bool // addresses that its servers announced
 	dialing bool
 	conn    *Conn // registered
 }
@@ -38,7 +38,7 @@ func (r *remote) learnLocked(urls []string) {
 	}
 }
 
-// addresses returns where the cluster is reached; by the manager's mu.
+// addresses returns the cluster's addresses. The manager's mu is held.
 func (r *remote) addresses() []string {
 	list := slices.Collect(maps.Keys(r.learned))
 	if r.config != nil {
@@ -50,7 +50,7 @@ func (r *remote) addresses() []string {
 	return slices.Compact(list)
 }
 
-// tls returns how the cluster is talked to, nil for in the clear.
+// tls returns the TLS configuration and timeout for the cluster, nil for no TLS.
 func (r *remote) tls(s *Settings) (*tls.Config, time.Duration) {
 	for i := range s.Remotes {
 		if c := &s.Remotes[i]; c.Name == r.name && c.TLS != nil {

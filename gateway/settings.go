@@ -22,7 +22,7 @@ type Settings struct {
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	KnownOnly      bool // certificates have to name the host of a configured cluster
-	ConnectRetries int  // for clusters that others tell of
+	ConnectRetries int  // for clusters learned by gossip
 	ConnectBackoff bool
 	Reports        link.Reports // of failed attempts
 	RejectUnknown  bool
@@ -42,7 +42,7 @@ type Remote struct {
 	TLSTimeout time.Duration
 }
 
-// known returns the URLs of which servers that dial have to be, nil for any.
+// known returns the URLs that a dialing server's certificate must match, nil for any.
 func (s *Settings) known() []*url.URL {
 	if !s.KnownOnly {
 		return nil

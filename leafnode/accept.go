@@ -36,12 +36,12 @@ func (m *Manager) Accept(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// greet sends INFO and has TLS started, in the order that the settings say.
+// greet sends INFO and does the TLS handshake, in the configured order.
 func (c *Conn) greet(nc net.Conn) error {
 	s := c.manager.settings()
 	secure := s.TLS
 	if netx.WebSocket(nc) {
-		secure = nil // it is below, or nowhere
+		secure = nil // TLS, if any, is below the WebSocket
 	}
 	line := c.firstInfo(c.offer(nc))
 	first := secure != nil && s.HandshakeFirst
@@ -75,9 +75,8 @@ func (c *Conn) greet(nc net.Conn) error {
 	return nil
 }
 
-// offer returns the mode of compression that a spoke is offered. WebSocket has its own:
-// real servers would compress around its frames, which nobody between understands.
-// [leafnode.md 4]
+// offer returns the compression mode offered to a spoke. WebSocket has its own compression:
+// nats-server would compress outside its frames, which proxies cannot read. [leafnode.md 4]
 func (c *Conn) offer(nc net.Conn) string {
 	if netx.WebSocket(nc) {
 		return ""
@@ -93,8 +92,8 @@ func (c *Conn) firstInfo(compression string) []byte {
 	return info.Marshal()
 }
 
-// negotiate takes the INFO of a spoke that wants compression, the only one that
-// counts, and begins with it. [L-17] [L-18]
+// negotiate handles the INFO with which a spoke asks for compression, and starts it. A spoke's
+// other INFOs are ignored. [L-17] [L-18]
 func (c *Conn) negotiate(arg []byte) error {
 	if c.negotiated || c.hello != nil || netx.WebSocket(c.conn.Transport()) {
 		return nil
@@ -113,7 +112,7 @@ func (c *Conn) negotiate(arg []byte) error {
 	return nil
 }
 
-// writeAll writes before a connection is served, so nothing can be in its way.
+// writeAll writes directly: the connection is not served yet, so nothing is queued before it.
 func writeAll(nc net.Conn, line []byte, limit time.Duration) error {
 	if err := nc.SetWriteDeadline(time.Now().Add(limit)); err != nil {
 		return err
@@ -127,8 +126,9 @@ func writeAll(nc net.Conn, line []byte, limit time.Duration) error {
 // sameCluster ends connections between parts of one cluster.
 var sameCluster = &protocol.Error{Text: "remote leafnode has same cluster name", Close: true, Reason: protocol.ClusterNamesIdentical}
 
-// handleConnect checks who dials, and answers with INFO and all interest. Whoever has no
-// business here gets that error only with the right credentials. [L-2] [L-19]
+// handleConnect validates a spoke's CONNECT, and answers with INFO and all interest. It
+// authenticates first, so only a peer with valid credentials learns that it has the wrong port or
+// cluster. [L-2] [L-19]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.remote != nil || c.registered {
 		return nil
@@ -186,7 +186,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return c.manager.register(c)
 }
 
-// connectInfo returns the answer to CONNECT: the account, and what the spoke may.
+// connectInfo returns the answer to CONNECT: the account and the spoke's permissions.
 func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	info := c.manager.info()
 	info.ClientID, info.ConnectInfo, info.RemoteAccount = c.conn.ID(), true, g.Account.Name()
@@ -224,8 +224,8 @@ func subscribeRules(r access.Rules) (allow, deny []string) {
 	return allow, nil
 }
 
-// setSpokePermissions makes a user's permissions count for the connection, what the spoke
-// does not want to be sent, and the domains of the two. [L-14] [L-16]
+// setSpokePermissions applies the user's permissions, the spoke's own denials, and the denials that
+// follow from the two domains. [L-14] [L-16]
 func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkConnect) error {
 	both, outgoing := c.domainDenials(c.account, said.Domain)
 	var rules access.Rules
@@ -247,8 +247,8 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkCon
 	return c.setPermissions(rules)
 }
 
-// setPermissions makes rules count for what the other server does. A hub may send what
-// this server may hear. [L-14] [L-15]
+// setPermissions applies rules to the other server. A hub may send whatever this server may
+// subscribe to. [L-14] [L-15]
 func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
 	if c.Spoke() {
@@ -259,7 +259,7 @@ func (c *Conn) setPermissions(r access.Rules) error {
 	if err != nil {
 		return protocol.ErrBadArguments
 	}
-	if r.Responses != nil { // any subject may be the one of an answer
+	if r.Responses != nil { // any subject may be a reply subject
 		r.Responses = nil
 		if !c.Spoke() {
 			r.PublishAllow, r.PublishDeny = nil, nil
@@ -287,7 +287,7 @@ func isOlder(version, lowest string) bool {
 	return lowest != "" && slices.Compare(versionNumbers(version), versionNumbers(lowest)) < 0
 }
 
-// versionNumbers splits a version: what is no number counts as 0.
+// versionNumbers splits a version into numbers; a malformed part counts as 0.
 func versionNumbers(version string) []int {
 	version, _, _ = strings.Cut(strings.TrimPrefix(version, "v"), "-")
 	var list []int

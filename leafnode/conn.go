@@ -27,19 +27,19 @@ type Conn struct {
 	account  *core.Account
 	cluster  string // of the other server
 	origin   []byte // the same, for messages
-	foreign  string // the account that it is bound to there
-	isolated bool   // hears nothing of other leafnodes
+	foreign  string // the account that it is bound to on the other server
+	isolated bool   // gets no interest of other leafnodes
 
 	// Owned by the read loop.
 	core.Operations
 	registered bool
-	negotiated bool // whether to compress
+	negotiated bool // compression has been negotiated
 	hello      *protocol.LinkConnect
 	retryAfter time.Duration // before the hub is dialed again
 	requesters requesters
 
-	// permissions is what the other server may do here and which interest it gets;
-	// coming are the rules for the messages that it sends. Read by everyone.
+	// permissions is what the other server may do here and which interest it gets; receivePermissions
+	// are the rules for the messages that it sends. Read anywhere.
 	permissions, receivePermissions atomic.Pointer[access.Permissions]
 
 	timer atomic.Pointer[time.Timer]
@@ -65,7 +65,7 @@ func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
 // Core returns the connection itself.
 func (c *Conn) Core() *core.Conn { return c.conn }
 
-// Compression returns how this server sends.
+// Compression returns the compression mode for sending.
 func (c *Conn) Compression() string {
 	if c.compressed != nil {
 		return c.compressed.Level()
@@ -114,8 +114,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // PUB and +OK mean nothing here
 }
 
-// Refused logs what the other server sent, and counts a message that is too large. Nobody traces
-// what it may not send.
+// Refused logs input that the parser refused, and counts a message that is too large. Such messages
+// are not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogRefused(c.log(), c.conn, err, p)
 	if errors.Is(err, protocol.ErrMaxPayload) && c.registered {
@@ -134,8 +134,8 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.manager.unregister(c)
 }
 
-// handleErr notes what the other server complains of, which closes if it has
-// to. [L-27] [L-22]
+// handleErr handles an -ERR from the other server, which closes the connection itself if it has to.
+// [L-27] [L-22]
 func (c *Conn) handleErr(text string) {
 	text = strings.Trim(text, "'")
 	c.log().Errorf("%s - Leafnode Error '%s'", c.conn, text)

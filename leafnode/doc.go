@@ -4,9 +4,9 @@
 //
 // It is a part of the server, and its names may change: programs embed package server.
 //
-// A [Manager] listens for spokes and dials the configured hubs. A [Conn] is the
-// protocol's half of one connection; what a connection is told is counted by the
-// connection itself, because it depends on whose the interest is.
+// A [Manager] listens for spokes and dials the configured hubs. A [Conn] is the protocol's half of
+// one connection. Each has its own tally of the interest sent, because what it is sent depends on
+// who holds the interest.
 //
 // Lock order: an account's interest lock, then Manager.mu, then a connection's
 // outbound lock.

@@ -6,9 +6,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// The subjects of streams stay in their domain: streams of the same name may be
-// on both sides. Servers of one group have some between them too.
-// [leafnode.md 10]
+// JetStream's subjects stay within their domain, since both sides may have streams of the same
+// name. So do the subjects that the servers of a Raft group use. [leafnode.md 10]
 var (
 	streamSubjects = []string{"$JS.API.>", "$KV.>", "$OBJ.>"}
 	groupSubjects  = []string{"$JSC.>", "$NRG.>"}

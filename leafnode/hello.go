@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Identity is how the server proves to a hub who it is: by a key, with or without
-// a JWT. It is asked at each connection. Nil proves nothing.
+// Identity authenticates the server to a hub with a key, with or without a JWT. It is called for
+// each connection; nil sends no key.
 type Identity func(nonce []byte) (jwt, nkey, sig string, err error)
 
 // sendConnect sends CONNECT. A hub that sends no INFO after that has all it needs.
@@ -59,7 +59,7 @@ func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u
 	user := u.User
 	for _, known := range c.remote.URLs {
 		if user == nil {
-			user = known.User // for an address that the hub told of
+			user = known.User // for an address learned from the hub
 		}
 	}
 	if user == nil {
@@ -95,8 +95,8 @@ func (c *Conn) handleInfo(arg []byte) error {
 	return c.applyHubPermissions(info)
 }
 
-// applyHubPermissions makes the hub's permissions and the remote's own denials count, and
-// registers the connection the first time.
+// applyHubPermissions applies the hub's permissions and the remote's own denials, and registers the
+// connection the first time.
 func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	var r access.Rules
 	if info.Import != nil {

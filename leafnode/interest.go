@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gatewayReplies is what a server with gateways is interested in: the answers for
-// other clusters. The next server sends them without being asked, but not those of
-// leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
+// gatewayReplies is the interest of a server with gateways in answers for other clusters. The next
+// server forwards its own without it, but not those of leafnodes behind it. [leafnode.md 7.1]
+// [gateway.md 8.3]
 var gatewayReplies = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 
 // SubscriptionChanged notifies the account's leafnodes that this interest concerns. It
@@ -22,7 +22,7 @@ var gatewayReplies = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 // changes. [L-6] [L-7]
 func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	for _, c := range m.connsOf(s.Account()) {
-		if c.isToldOf(s) {
+		if c.shouldAnnounce(s) {
 			c.countInterest(link.InterestOf(s), by)
 		}
 	}
@@ -61,10 +61,10 @@ func (m *Manager) countGatewayInterest(account string, i link.Interest, by int32
 	}
 }
 
-// isToldOf reports whether a subscription is sent to the other server: not of its own,
-// nor its cluster's; as hub not of other leafnodes if it is isolated; and a spoke's hub
-// gets only what is the spoke's own, or of its spokes. [leafnode.md 7.1] [L-10] [L-11]
-func (c *Conn) isToldOf(s *core.Subscription) bool {
+// shouldAnnounce reports whether a subscription is sent to the other server. Its own and its
+// cluster's are not, nor those of other leafnodes if it is isolated. A spoke sends its hub only its
+// own interest and that of its spokes. [leafnode.md 7.1] [L-10] [L-11]
+func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	o := s.Conn()
 	if o == nil {
 		return true
@@ -107,8 +107,8 @@ func (c *Conn) mayNotSubscribe(i link.Interest) bool {
 	return c.Spoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
 }
 
-// isIgnoredThere reports whether the spoke takes no notice of an interest: in what it may
-// not publish here.
+// isIgnoredThere reports whether the spoke ignores an interest because it may not publish to the
+// subject.
 func (c *Conn) isIgnoredThere(i link.Interest) bool {
 	p := c.permissions.Load()
 	return !c.Spoke() && p != nil && !isServerSubject(i.Subject) && !subject.HasWildcard(i.Subject) && !p.MayPublish([]byte(i.Subject))
@@ -173,10 +173,9 @@ func ruleFor(rule, queue string) (subj string, ok bool) {
 	return subj, !named || queue != "" && subject.Matches(queue, strings.TrimSpace(group))
 }
 
-// checkInterest reports whether the other server may not have an interest. INFO lists
-// what a spoke may subscribe to, so more than that closes its connection. Rules for
-// queue groups are not in INFO, and patterns need only overlap: such interest is
-// ignored.
+// checkInterest checks the other server's interest against its permissions. A violation of the
+// rules listed in INFO closes the connection. Rules for queue groups are not in INFO, and patterns
+// need only overlap, so interest that violates those is ignored.
 func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {
@@ -225,5 +224,5 @@ func (c *Conn) closeForLoop() error {
 	return link.Refuse(protocol.ProtocolViolation, "%s", text)
 }
 
-// errUnbound answers interest before the handshake is through.
+// errUnbound rejects interest before the handshake is complete.
 var errUnbound = &protocol.Error{Text: protocol.ErrAuthorization.Text, Close: true, Reason: protocol.ProtocolViolation}

@@ -51,11 +51,11 @@ type Manager struct {
 	// advertised is the list of addresses that spokes got last.
 	advertised []string
 	peers      map[*core.Account][]*Conn // registered; the lists are replaced, not changed
-	loops      map[*core.Account]string  // the subject by which an account finds itself [L-8]
+	loops      map[*core.Account]string  // each account's loop detection subject [L-8]
 	dialers    []*dialer
 
-	// far is what other clusters are interested in, by account. Each account's
-	// is changed under its interest lock; gatewayMu is a leaf below that.
+	// gatewayInterest is that of other clusters, by account. Each entry changes under its interest
+	// lock; gatewayMu is a leaf below that.
 	gatewayMu       sync.Mutex
 	gatewayInterest map[string]link.Tally
 }
@@ -70,7 +70,7 @@ func New(deps Deps, s *Settings) *Manager {
 	return m
 }
 
-// settings returns those in force: a reload makes new ones.
+// settings returns the current settings. A reload replaces them.
 func (m *Manager) settings() *Settings { return m.current.Load() }
 
 // Listen opens the leafnode port, if there is to be one.
@@ -143,7 +143,7 @@ func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 	return s, err
 }
 
-// ownLoop reports whether a subject is the one of an account itself.
+// ownLoop reports whether a subject is the account's own loop detection subject.
 func (m *Manager) ownLoop(acc *core.Account, subject []byte) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,8 +173,8 @@ func (m *Manager) ClusterChanged() {
 	}
 }
 
-// Renamed ends the connections that this server made: the others know it by the
-// name that its cluster had.
+// Renamed closes the connections that this server dialed, since the hubs know it by its old cluster
+// name.
 func (m *Manager) Renamed() {
 	for _, c := range m.Peers() {
 		if c.remote != nil {

@@ -36,9 +36,8 @@ func (c *Conn) StartTrace(m *core.Msg, _ *protocol.Parser) (process bool) {
 func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) {
 	m.Origin = c.origin
 	if c.account != c.manager.deps.System() && (len(m.Reply) > 0 || !c.Spoke()) {
-		// Links of the system account are trusted, and a hub knows its accounts:
-		// messages that it passes on without a reply keep their sender, as from the
-		// reference. [L-30]
+		// Links of the system account are trusted, and a hub knows its accounts: messages that it
+		// forwards without a reply keep their sender, as on the reference. [L-30]
 		c.requesters.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayAnswer(m.Subject) {
@@ -57,8 +56,8 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	return false, link.Refuse(protocol.ProtocolViolation, "Permissions Violation for Publish to %q", m.Subject) // [T-51]
 }
 
-// mayReceive reports whether the other server may send a subject, answers to what it was
-// asked aside. Rules are about what users see: clusters put something before a reply.
+// mayReceive reports whether the other server may send a subject, apart from replies to requests
+// that it was sent. The rules apply to the subject without a gateway's reply prefix.
 func (c *Conn) mayReceive(subj []byte) bool {
 	if gatewayreply.Is(subj) {
 		_, _, subj = gatewayreply.Split(subj)
@@ -66,9 +65,8 @@ func (c *Conn) mayReceive(subj []byte) bool {
 	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, servicePrefix) || bytes.HasPrefix(subj, ackPrefix)
 }
 
-// applyMappings applies the account's mappings and reports whether the message is lost by
-// them. Behind a mapping the sender's choice of queue groups means nothing.
-// [T-24]
+// applyMappings applies the account's mappings and reports whether they discard the message. A
+// mapping voids the sender's choice of queue groups. [T-24]
 func (c *Conn) applyMappings(m *core.Msg) (lost bool) {
 	maps := c.account.Mappings()
 	if maps == nil {

@@ -17,7 +17,7 @@ import (
 // Proxy is an HTTP proxy between this server and a hub. Immutable.
 type Proxy struct {
 	Address  string // host:port
-	Username string // empty for a proxy that asks for nobody
+	Username string // empty for a proxy without authentication
 	Password string
 	Timeout  time.Duration // for its answer
 }
@@ -49,7 +49,7 @@ func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 	return nc, nil
 }
 
-// connect has the proxy pass on what follows to a hub. [RFC 9110 9.3.6]
+// connect asks the proxy for a tunnel to a hub. [RFC 9110 9.3.6]
 func (p *Proxy) connect(nc net.Conn, hub string) error {
 	if err := nc.SetDeadline(time.Now().Add(or(p.Timeout, defaultProxy))); err != nil {
 		return err

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// register makes a connection take part in its account: it gets all interest that there
-// is, in one write, and every change from then on. It takes the place of an older one
-// of the same server, in the same step: of two that come at once, one stays. [L-20]
+// register adds a connection to its account: it gets all current interest in one write, and every
+// change from then on. It replaces an older connection of the same server atomically, so of two
+// simultaneous ones exactly one stays. [L-20]
 func (m *Manager) register(c *Conn) error {
 	if _, err := m.loopSubject(c.account); err != nil {
 		return err
@@ -24,7 +24,7 @@ func (m *Manager) register(c *Conn) error {
 	var replaced []*Conn
 	c.account.WithSubscriptions(func(all iter.Seq[*core.Subscription]) {
 		for s := range all {
-			if c.isToldOf(s) {
+			if c.shouldAnnounce(s) {
 				c.sent[link.InterestOf(s)] += s.Weight()
 			}
 		}

@@ -7,9 +7,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Apply makes other settings count: hubs that are new are dialed, and those that
-// are gone are left. One that has only other certificates keeps its connection.
-// [C-18]
+// Apply installs new settings: it dials added hubs and leaves removed ones. A hub whose
+// certificates alone have changed keeps its connection. [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.mu.Lock()
 	old := m.settings()
@@ -35,9 +34,8 @@ func (m *Manager) Apply(next *Settings) {
 	}
 }
 
-// Regrant takes what the spoke's user may do from now on. What the two servers may
-// send each other is agreed on in the beginning of a connection: one whose user has
-// other permissions ends, and comes again.
+// Regrant handles a new grant for the spoke's user. Permissions are negotiated in the handshake, so
+// if they have changed, the connection is closed and the spoke reconnects.
 func (c *Conn) Regrant(g *core.Grant) {
 	if c.conn.Grant().Permissions != g.Permissions {
 		c.conn.Close(protocol.ClientClosed)
@@ -64,8 +62,8 @@ func (d *dialer) stop() {
 	}
 }
 
-// reconnectSpokes ends the connections of spokes, which come again: how a connection
-// is compressed is agreed on in its beginning.
+// reconnectSpokes closes the connections of spokes so that they reconnect: compression is
+// negotiated in the handshake.
 func (m *Manager) reconnectSpokes() {
 	for _, c := range m.Peers() {
 		if c.remote == nil {

@@ -10,13 +10,12 @@ import (
 // requesters corrects the account in the request info that the other server sends. It
 // belongs to the read loop.
 type requesters struct {
-	claimed   []byte // the last value that was corrected: requests come in rows
+	claimed   []byte // the last value that was corrected: it tends to repeat
 	corrected string
 }
 
-// correctAccount replaces the requester's account by that of the message, if the message has
-// request info: whoever runs a leafnode could name any other. The rest of what is known
-// of a requester stays. [L-30]
+// correctAccount replaces the account in a message's request info by the message's own, since a
+// leafnode's operator could claim any. The other fields are kept. [L-30]
 func (r *requesters) correctAccount(m *core.Msg) {
 	if m.HdrLen == 0 || !protocol.HasIdentity(m.Header(), protocol.RequestInfoHeader) {
 		return

@@ -21,10 +21,10 @@ type Settings struct {
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	HandshakeFirst bool          // TLS begins before INFO
-	TLSFallback    time.Duration // INFO begins if TLS has not after so long; 0 for never
+	TLSFallback    time.Duration // wait for TLS before INFO is sent in clear; 0 for ever
 	MinVersion     string
 	Compression    link.Compression
-	Isolate        bool // spokes hear nothing of each other
+	Isolate        bool // spokes get no interest of each other
 	Reconnect      time.Duration
 	Reports        link.Reports // of failed attempts
 	PingInterval   time.Duration
@@ -46,7 +46,7 @@ type Remote struct {
 	Config           any // where the rest comes from, for Same alone
 	Account          string
 	URLs             []*url.URL
-	Identity         Identity // how the server proves who it is
+	Identity         Identity // authenticates this server to the hub
 	TLS              *tls.Config
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool
@@ -56,8 +56,8 @@ type Remote struct {
 	DenyExports      []string
 	NoRandomize      bool
 	IgnoreDiscovered bool
-	Isolate          bool // the hub's server hears nothing of other leafnodes
-	RequestIsolation bool // this server wants to hear nothing of them
+	Isolate          bool // the remote gets no interest of other leafnodes
+	RequestIsolation bool // ask the remote not to send the interest of other leafnodes
 	DialTimeout      time.Duration
 	FirstInfoTimeout time.Duration
 	WSCompression    bool // of WebSocket messages

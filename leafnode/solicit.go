@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The pauses after what only an operator can repair. [L-22]
+// The pauses after errors that need an operator. [L-22]
 const (
 	longPause    = 30 * time.Second
 	versionPause = 5 * time.Second
@@ -56,7 +56,7 @@ func (m *Manager) newDialer(r *Remote) *dialer {
 	return d
 }
 
-// run dials until the manager stops, or the remote is no more.
+// run dials until the manager stops or the remote is removed.
 func (d *dialer) run() {
 	d.manager.KeepConnected(d, func() link.Reports { return d.manager.settings().Reports })
 }
@@ -72,7 +72,7 @@ func (d *dialer) Connect() error {
 		return err
 	}
 	if d.retryAfter = c.retryAfter; d.retryAfter > 0 {
-		return link.ErrNotCounted // it ended for what only an operator can repair
+		return link.ErrNotCounted // it ended with an error that needs an operator
 	}
 	return nil
 }
@@ -180,8 +180,8 @@ func (d *dialer) connect() (*Conn, error) {
 	return c, nil
 }
 
-// negotiateWithHub finds out whether the connection is compressed, and begins with it. Then
-// the hub sends its INFO again, compressed. [leafnode.md 3]
+// negotiateWithHub agrees on compression and starts it. If it does, the hub sends its INFO again,
+// compressed. [leafnode.md 3]
 func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Info, net.Conn, error) {
 	s, r := c.remote.Compression, c.remote
 	if netx.WebSocket(nc) {
@@ -208,8 +208,8 @@ var errHandshake = errors.New("tls handshake")
 // errWrongPort is the error for a dialed port that is no leafnode port.
 var errWrongPort = errors.New("attempted to connect to wrong port")
 
-// awaitInfo waits for the hub's INFO and starts TLS. Nothing is read behind INFO:
-// it is read byte by byte.
+// awaitInfo waits for the hub's INFO and starts TLS. It reads byte by byte, so as not to read past
+// INFO.
 func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, error) {
 	r := d.remote
 	var err error

@@ -7,10 +7,9 @@ import (
 	"github.com/midge-nats/midge/internal/netx"
 )
 
-// peerAddress returns where to make another connection to a server that there is a route
-// to: first the address that led there before. That can come to lead elsewhere, to this
-// server itself even, while other connections go on; then each address that the server
-// may have is tried in turn.
+// peerAddress returns where to dial another connection to a connected server: first the address
+// that worked before. That address may since lead elsewhere, even to this server; then the server's
+// possible addresses are tried in turn.
 func (m *Manager) peerAddress(t *target) string {
 	connected := func() []string { return append([]string{t.address}, m.connectedAddresses(t.server)...) }
 	for _, addresses := range []func() []string{connected, m.configuredAddresses} {
@@ -25,7 +24,7 @@ func (m *Manager) peerAddress(t *target) string {
 	return t.address
 }
 
-// connectedAddresses returns where a server's present connections lead, or come from.
+// connectedAddresses returns the remote addresses of a server's open connections.
 func (m *Manager) connectedAddresses(id string) (list []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -69,8 +68,7 @@ func (m *Manager) noteWayBack(u *url.URL) {
 	}
 }
 
-// LeadsBack reports whether a configured route leads to this server itself, and no other one was
-// found there.
+// LeadsBack reports whether a configured route leads only to this server itself.
 func (m *Manager) LeadsBack(u *url.URL) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

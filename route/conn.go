@@ -20,16 +20,16 @@ type Conn struct {
 	// Immutable after construction.
 	conn     *core.Conn
 	manager  *Manager
-	settings *Settings // that it was made with
+	settings *Settings // in force when it was created
 	url      *url.URL  // that was dialed; nil for an accepted connection
-	address  string    // that it led to
+	address  string    // that the URL resolved to
 	explicit bool      // the URL is configured
-	gossip   int       // mode of the gossip that told of it, if it was dialed for that
-	server   string    // whose pool or dedicated account it was dialed for; "" if it leads
+	gossip   int       // gossip mode, if it was dialed because of gossip
+	server   string    // the server whose pool or dedicated account it was dialed for; "" for a first connection
 
 	// Owned by the read loop.
 	core.Operations
-	negotiated bool // whether to compress
+	negotiated bool // compression has been negotiated
 	connected  bool // the dialer's CONNECT was accepted
 	registered bool
 	filling    bool // the next connection of the pool is being dialed
@@ -44,10 +44,10 @@ type Conn struct {
 	mode       string     // of compression, as it was agreed on
 	compressed *link.Conn // nil without compression
 
-	open    atomic.Bool // it has its place and has said so, and may be used
+	open    atomic.Bool // registered and announced, so it may be used
 	refused atomic.Bool // the other server does not have this account
 
-	info      atomic.Pointer[protocol.Info] // what the other server said of itself
+	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]
 
 	// sent are the accounts whose whole interest was sent to the other server. Guarded
@@ -67,17 +67,17 @@ func (m *Manager) newConn(nc net.Conn, t *target) *Conn {
 	c.Parser.Dedicated = c.dedicated != ""
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(-1, s.MaxControlLine)
-	c.conn.SetSendPermissions(s.Export) // who has subscribed to more does not get what is denied
+	c.conn.SetSendPermissions(s.Export) // denied subjects are filtered even under a wider subscription
 	return c
 }
 
 // Core returns the connection itself.
 func (c *Conn) Core() *core.Conn { return c.conn }
 
-// Info returns what the other server said of itself, nil before it did.
+// Info returns the other server's INFO, nil before it has arrived.
 func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
-// Solicited reports whether this server dialed, and whether it was told to.
+// Solicited reports whether this server dialed, and whether the route is configured.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.explicit }
 
 // HandleOp processes one operation of the other server.
@@ -85,7 +85,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	switch op {
 	case protocol.OpMsg, protocol.OpHMsg, protocol.OpSubscribe, protocol.OpUnsubscribe:
 		if !c.registered {
-			return link.CloseSilently(protocol.ProtocolViolation) // nobody has said yet how to write to it
+			return link.CloseSilently(protocol.ProtocolViolation) // the message format is not known before INFO
 		}
 	}
 	switch op {
@@ -115,7 +115,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // A+, A- and +OK mean nothing here
 }
 
-// Refused logs what the other server sent. Nobody traces what it may not send.
+// Refused logs input that the parser refused. Such messages are not traced.
 func (c *Conn) Refused(err error, p *protocol.Parser) {
 	link.LogRefused(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
@@ -123,7 +123,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 // Dedicated returns the account that the connection is for, "" for the pool's.
 func (c *Conn) Dedicated() string { return c.dedicated }
 
-// Compression returns how this server sends.
+// Compression returns the compression mode for sending.
 func (c *Conn) Compression() string {
 	if c.compressed != nil {
 		return c.compressed.Level()
@@ -141,9 +141,8 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.manager.unregister(c)
 }
 
-// addInterest notes what the other server wants. An account that is unknown here
-// begins with it: its first user, or the reload that brings it, would come too late,
-// since nothing is told twice.
+// addInterest records the other server's interest. It creates an account that is unknown here:
+// interest is sent only once, so the account's first user or a later reload would miss it.
 func (c *Conn) addInterest(p *protocol.Parser) error {
 	if !c.manager.settings().Export.MaySubscribe(string(p.Subject), "") {
 		return nil

@@ -8,12 +8,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The modes of gossip: who dials a server because of it repeats the mode in its
-// INFO, so that both ends know whether to tell others in turn. [route.md 10]
+// The gossip modes. A server that dials because of gossip repeats the mode in its INFO, so that
+// both ends know whether to gossip in turn. [route.md 10]
 const (
-	gossipDefault  = iota // by who was accepted, not by who dialed
-	gossipDisabled        // by neither: who gossips tells everybody itself
-	gossipOverride        // by both: who gossips may not know all
+	gossipDefault  = iota // only the accepting end gossips
+	gossipDisabled        // neither end: the gossip's sender informs all servers itself
+	gossipOverride        // both ends: the gossip's sender may not know all servers
 )
 
 // gossip announces a new server to the others, so that they connect to it. On

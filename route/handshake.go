@@ -34,8 +34,8 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	c.conn.Serve()
 }
 
-// serveDialed serves a connection that this server made: CONNECT goes out at once,
-// INFO when the other server has said what it can do.
+// serveDialed serves a connection that this server dialed. CONNECT is sent at once, INFO after the
+// other server's INFO.
 func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
 	c, u := m.newConn(nc, t), t.url
 	if m.settings().TLS != nil {
@@ -69,7 +69,7 @@ func (c *Conn) awaitInfo() {
 	c.authTimer.Store(c.manager.settings().pings().CloseUnlessIntroduced(c.conn))
 }
 
-// handleConnect checks who dials.
+// handleConnect validates the dialing server's CONNECT.
 func (c *Conn) handleConnect(arg []byte) error {
 	said, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
@@ -98,8 +98,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return nil
 }
 
-// handleInfo registers the other server with its first INFO; later ones bring
-// news of it or of others.
+// handleInfo registers the other server on its first INFO. Later ones carry updates about it or
+// about other servers.
 func (c *Conn) handleInfo(arg []byte) error {
 	info, err := protocol.ParseInfo(arg)
 	if err != nil {
@@ -132,8 +132,8 @@ func (c *Conn) handleInfo(arg []byte) error {
 	return c.manager.register(c, info)
 }
 
-// negotiate finds out whether the connection is compressed, and begins with it. Then
-// the other server sends its INFO again, compressed.
+// negotiate agrees on compression and starts it. If it does, the other server sends its INFO again,
+// compressed.
 func (c *Conn) negotiate(info *protocol.Info) (again bool, err error) {
 	c.negotiated = true
 	s := c.manager.settings().Compression
@@ -156,8 +156,8 @@ func (c *Conn) negotiate(info *protocol.Info) (again bool, err error) {
 	return true, nil
 }
 
-// checkPlace notes the connection's place in the pool if the other server names one:
-// the server that dialed chooses it.
+// checkPlace records the connection's pool slot if the other server names one. The dialing server
+// chooses the slot.
 func (c *Conn) checkPlace(info *protocol.Info) error {
 	s := c.manager.settings()
 	pooled, size := s.pooled(info.RoutePoolSize)

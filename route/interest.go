@@ -135,8 +135,8 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	return protocol.AppendRouteUnsub(dst, in, c.Parser.UnsubOrigin)
 }
 
-// origin returns the leafnode's cluster as it is sent to the other server: not at all
-// to one that does not know of origins, or not of their absence.
+// origin returns the origin cluster to send to the other server: "" if that server does not support
+// origins, or if o is core.NoOrigin and it does not support that.
 func (c *Conn) origin(o string) string {
 	info := c.info.Load()
 	if info == nil || !info.LeafOrigin || o == core.NoOrigin && !info.LeafNoOrigin {

@@ -23,8 +23,7 @@ type Deps struct {
 	System func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
-	// Known reports whether there is an account of a name, be it that nobody has used
-	// it here yet.
+	// Known reports whether an account exists, even if it has not been used here yet.
 	Known func(account string) bool
 	// ClientURLs are where clients reach this server.
 	ClientURLs func() []string
@@ -32,8 +31,8 @@ type Deps struct {
 	WebURLs func() []string
 	// LeafURLs are where leafnodes do.
 	LeafURLs func() []string
-	// Joined is called with each new route, and Gossip with what another server
-	// tells of gateways. [G-10]
+	// Joined is called with each new route, and Gossip with other servers' INFOs about gateways.
+	// [G-10]
 	Joined func(c *core.Conn)
 	// Left is called with the name of a server when the last connection to it is closed.
 	Left   func(server string)
@@ -49,7 +48,7 @@ type Manager struct {
 	*link.Acceptor
 	deps    Deps
 	current atomic.Pointer[Settings]
-	tallies link.Tallies // what the cluster is told of
+	tallies link.Tallies // the interest announced to the cluster
 
 	mu      sync.Mutex         // guards the fields below
 	peers   map[string]*peer   // by server id
@@ -71,8 +70,7 @@ func New(deps Deps, s *Settings) *Manager {
 	return m
 }
 
-// settings returns those in force: a reload and another name of the cluster make
-// new ones.
+// settings returns the current settings. A reload or a new cluster name replaces them.
 func (m *Manager) settings() *Settings { return m.current.Load() }
 
 // Listen opens the cluster port.
@@ -100,8 +98,7 @@ func (m *Manager) Start() {
 // Name returns the cluster's name.
 func (m *Manager) Name() string { return m.settings().Name }
 
-// Peers returns the first connection of the pool to each other server, in the
-// order of their making.
+// Peers returns the first pool connection to each other server, oldest first.
 func (m *Manager) Peers() []*Conn {
 	var list []*Conn
 	for _, p := range *m.view.Load() {
@@ -112,7 +109,7 @@ func (m *Manager) Peers() []*Conn {
 	return inOrder(list)
 }
 
-// Conns lists all routes, in the order of their making.
+// Conns lists all routes, oldest first.
 func (m *Manager) Conns() []*Conn {
 	var list []*Conn
 	for _, p := range *m.view.Load() {
@@ -126,8 +123,8 @@ func inOrder(list []*Conn) []*Conn {
 	return list
 }
 
-// ClientURLs returns where clients reach the cluster: this server first. Nothing is
-// told before a route has been up. [P-27]
+// ClientURLs returns the cluster's client URLs, this server's first. There are none until a route
+// has been up. [P-27]
 func (m *Manager) ClientURLs(own bool) []string {
 	return m.urls(own, m.deps.ClientURLs, func(i *protocol.Info) []string { return i.ConnectURLs })
 }
@@ -214,7 +211,7 @@ func (m *Manager) Permissions() (in, out *protocol.SubjectPermission) {
 	return advertised(m.settings().Import), advertised(m.settings().Export)
 }
 
-// advertised shows other servers what they may, nil for anything.
+// advertised returns permissions in the form of INFO, nil for no limit.
 func advertised(p *access.Permissions) *protocol.SubjectPermission {
 	if p == nil {
 		return nil

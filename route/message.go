@@ -22,8 +22,8 @@ func (c *Conn) accountOf(name []byte) *core.Account {
 	return c.accounts.Find(c.manager.deps.Broker, c.accountName(name))
 }
 
-// StartTrace decides whether a message is traced here. Routes have permissions for
-// what they bring. [T-14]
+// StartTrace decides whether a message is traced here. The route's permissions apply to the trace
+// destination. [T-14]
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account) + c.dedicated, MayTrace: func(dest string) bool {
 		return !link.ReservedForTraces(dest, m.Account, c.manager.deps.System()) && c.manager.settings().Import.MayPublish([]byte(dest))

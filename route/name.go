@@ -7,10 +7,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// adoptClusterName takes over the cluster name of another server if this one made up its
-// own: a configured name counts more, and of two that were made up the greater.
-// It reports whether both have the same name now. Whoever is connected under the old
-// one has to come again.
+// adoptClusterName adopts another server's cluster name if this server's was generated. A
+// configured name wins, and of two generated names the greater. It reports whether the names now
+// match. Routes made under the old name have to reconnect.
 func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	if name == "" || name == core.NoOrigin || strings.ContainsAny(name, " \t") {
 		return false
@@ -36,8 +35,8 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	return true
 }
 
-// hasOtherName reports whether a server has another name for its cluster. Where this
-// one takes it over, the next attempt succeeds.
+// hasOtherName reports whether a server has a different cluster name. If this server adopts it, the
+// next attempt succeeds.
 func (m *Manager) hasOtherName(info *protocol.Info) bool {
 	other := info.Cluster != "" && info.Cluster != m.settings().Name
 	if other {

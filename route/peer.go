@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Slot returns the place in a pool of connections of the interest in an account.
-// Everybody uses the size of its own pool for its own interest, and sends
-// messages where the interest in them came from.
+// Slot returns the pool slot that carries the interest in an account. Each server uses its own pool
+// size for its own interest, and sends messages on the connection that the interest came from.
+//
 func Slot(account string, pool int) int {
 	if pool <= 1 {
 		return 0
@@ -22,14 +22,14 @@ func Slot(account string, pool int) int {
 // account. Immutable: a change makes another.
 type peer struct {
 	id        string
-	settings  *Settings // that its connections were made with
+	settings  *Settings // in force when its connections were created
 	pooled    bool
 	slots     []*Conn          // nil where there is none
 	dedicated map[string]*Conn // by account
 }
 
-// lead returns the first connection of the pool, which speaks for the server; nil
-// before there is one.
+// lead returns the first connection of the pool, which represents the server; nil if there is none
+// yet.
 func (p *peer) lead() *Conn {
 	for _, c := range p.slots {
 		if c != nil && c.open.Load() {
@@ -53,7 +53,7 @@ func (p *peer) conns() []*Conn {
 	return list
 }
 
-// free returns the first place of the pool without a connection, -1 if there is none.
+// free returns the first pool slot without a connection, -1 if there is none.
 func (p *peer) free() int { return slices.Index(p.slots, nil) }
 
 // connFor returns the connection on which interest in an account is sent, nil while it is
@@ -68,7 +68,7 @@ func (p *peer) connFor(account string) *Conn {
 	return p.slots[Slot(account, p.settings.PoolSize)]
 }
 
-// replace returns the peer with a connection at its place, or with none there.
+// replace returns a copy of the peer with at, which may be nil, in c's slot.
 func (p *peer) replace(c, at *Conn) *peer {
 	n := &peer{id: p.id, settings: p.settings, pooled: p.pooled, slots: slices.Clone(p.slots), dedicated: make(map[string]*Conn)}
 	for acc, d := range p.dedicated {
@@ -85,7 +85,7 @@ func (p *peer) replace(c, at *Conn) *peer {
 	return n
 }
 
-// connAtPlaceOf returns the connection that has c's place.
+// connAtPlaceOf returns the connection in c's slot.
 func (p *peer) connAtPlaceOf(c *Conn) *Conn {
 	if c.dedicated != "" {
 		return p.dedicated[c.dedicated]
@@ -105,8 +105,8 @@ func (s *Settings) pooled(theirs int) (yes bool, size int) {
 // maxPool bounds the pool that another server may have us dial.
 const maxPool = 256
 
-// missingConn reports whether a server that there is a route to has a place without a
-// connection: of its pool, or of a dedicated account.
+// missingConn reports whether there is a route to a server, and whether a pool slot or dedicated
+// account lacks its connection.
 func (m *Manager) missingConn(id, account string) (linked, lacks bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -120,9 +120,9 @@ func (m *Manager) missingConn(id, account string) (linked, lacks bool) {
 	return true, p.free() >= 0
 }
 
-// claimPlace returns a connection its place among those to a server: the next free one
-// if this server dialed, or else the one that the other server chose. It also returns
-// the connection that has to give way, and whether this is the first to that server.
+// claimPlace assigns a connection its slot: the next free one if this server dialed, otherwise the
+// one that the other server chose. It returns the connection that it displaces, if any, and whether
+// it is the first to that server.
 func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, first, ok bool) {
 	greater := m.deps.Info().ServerID > id // than the other server
 	m.mu.Lock()
@@ -156,8 +156,7 @@ func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, f
 	return old, first, true
 }
 
-// releasePlace takes a connection from its place, and reports whether it was the last
-// of the pool.
+// releasePlace frees a connection's slot, and reports whether it was the last of the pool.
 func (m *Manager) releasePlace(c *Conn, id string) (last bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -174,7 +173,7 @@ func (m *Manager) releasePlace(c *Conn, id string) (last bool) {
 	return c.dedicated == "" && p.empty()
 }
 
-// publishPeersLocked shows the peers to those who read them without lock.
+// publishPeersLocked updates the lock-free snapshot of the peers.
 func (m *Manager) publishPeersLocked() {
 	list := make([]*peer, 0, len(m.peers))
 	for _, p := range m.peers {

@@ -7,10 +7,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// register makes a connection count as a route to a server, unless its place
-// there is taken: the first stays. When two servers dial each other at the same
-// time each may have another first, and would lose both; so then the connection
-// stays that the server with the greater id dialed. [route.md 6]
+// register makes a connection a route to a server, unless its slot is taken: the first connection
+// stays. When two servers dial each other at once, each may see a different one first and both
+// would be closed, so the one dialed by the server with the greater id stays. [route.md 6]
 func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
@@ -35,7 +34,7 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
 	c.sendSnapshot()
 	m.dialPool(c, info)
-	again := displaced != nil && c.dedicated == "" // what was told on that connection may be lost
+	again := displaced != nil && c.dedicated == "" // interest sent on that connection may be lost
 	m.gossip(c, info, first || again)
 	if first || again {
 		m.deps.Joined(c.conn)
@@ -80,8 +79,8 @@ func (m *Manager) linked(id string) bool {
 	return linked
 }
 
-// handleLaterInfo takes an INFO of a registered server: about another one that it
-// knows, or about itself. [route.md 15]
+// handleLaterInfo handles an INFO from a registered server, about itself or about a server that it
+// knows. [route.md 15]
 func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	own := c.manager.deps.Info()
 	switch known := c.info.Load(); {

@@ -8,9 +8,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Apply makes other settings count: routes that are new are dialed, and those
-// that are gone end. What servers agree on when they connect makes them all
-// connect again. [C-18]
+// Apply installs new settings: it dials added routes and closes removed ones. A change to anything
+// negotiated in the handshake makes all routes reconnect. [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.mu.Lock()
 	old := m.settings()
@@ -38,14 +37,13 @@ func (m *Manager) Apply(next *Settings) {
 	m.deps.Changed()
 }
 
-// fitsSettings reports whether a connection is what these settings want: a reload may
-// come while it is made.
+// fitsSettings reports whether a connection matches these settings. A reload may have happened
+// during its handshake.
 func (c *Conn) fitsSettings(s *Settings) bool {
 	return c.settings.sameAgreement(s) && (!c.explicit || s.route(c.url) != nil)
 }
 
-// sameAgreement reports whether connections that were made with other settings would be
-// the same with these.
+// sameAgreement reports whether both settings lead to the same handshake.
 func (s *Settings) sameAgreement(o *Settings) bool {
 	return s.PoolSize == o.PoolSize && slices.Equal(s.Accounts, o.Accounts) && s.Compression.Same(o.Compression) &&
 		samePermissions(s.Import, o.Import) && samePermissions(s.Export, o.Export)

@@ -15,7 +15,7 @@ import (
 type Settings struct {
 	Network     netx.Network
 	Name        string // of the cluster
-	Dynamic     bool   // the name was made up
+	Dynamic     bool   // the name was generated
 	Host        string
 	Port        int // 0 for a free one
 	Advertise   string
@@ -34,7 +34,7 @@ type Settings struct {
 	Compression    link.Compression
 	ConnectBackoff bool
 	Reports        link.Reports // of failed attempts
-	ConnectRetries int          // for routes that other servers tell of
+	ConnectRetries int          // for routes learned by gossip
 	// Import limits what other servers may send here, Export what is sent to
 	// them; nil for anything.
 	Import, Export *access.Permissions
@@ -51,7 +51,7 @@ const maxPing = 30 * time.Second
 // pings returns how another server is pinged.
 func (s *Settings) pings() link.Pings { return link.NewPings(s.PingInterval, s.PingMax, maxPing) }
 
-// known returns the URLs of which servers that dial have to be, nil for any.
+// known returns the URLs that a dialing server's certificate must match, nil for any.
 func (s *Settings) known() []*url.URL {
 	if !s.KnownOnly {
 		return nil

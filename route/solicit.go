@@ -12,26 +12,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The pauses between attempts: a little at random, so that two servers that
-// dial each other do not meet again and again, and a second more for configured
-// routes, which are dialed for ever.
+// The pauses between attempts. They have jitter, so that two servers dialing each other do not keep
+// colliding, and are a second longer for configured routes, which are retried forever.
 const (
 	dialTimeout  = time.Second
 	dialJitter   = 100 * time.Millisecond
 	dialPause    = time.Second
 	maxDialPause = 30 * time.Second // with connect_backoff
 	defaultPort  = 6222
-	maxMisnamed  = 3 // attempts at a server that another one told of
+	maxMisnamed  = 3 // attempts at a server learned by gossip
 )
 
-// target is what is dialed: a server of which nothing is known yet, whose
-// connection leads, or another place in the pool of one that is.
+// target is something to dial: the first connection to an unknown server, or another slot in the
+// pool of a known one.
 type target struct {
 	url      *url.URL
 	explicit bool
-	retries  int    // of one that is not
-	gossip   int    // mode of the gossip that told of it
-	server   string // whose pool it is; "" for a connection that leads
+	retries  int    // for a route that is not configured
+	gossip   int    // gossip mode, if it was learned by gossip
+	server   string // the server whose pool it fills; "" for a first connection
 	address  string // that led to that server: others may be behind the same name
 	account  string // that the connection is dedicated to; "" for the pool
 
@@ -40,7 +39,7 @@ type target struct {
 	dialer   netx.Dialer
 	dialed   bool     // at least once
 	last     *Conn    // of the latest attempt; nil if that failed
-	tried    []string // addresses of the server since the last one that led there
+	tried    []string // addresses tried since the last success
 	misnamed int      // times that the clusters' names differed
 }
 
@@ -67,9 +66,8 @@ func (m *Manager) forgetTargetLocked(t *target) {
 	}
 }
 
-// dialPool goes on from the first connection to a server that this one dialed: the
-// dedicated accounts at once, the pool one after the other, as each is answered.
-// [route.md 7.2]
+// dialPool dials the remaining connections after the first: those of dedicated accounts at once,
+// the pool's one by one as each is answered. [route.md 7.2]
 func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	pooled, _ := m.settings().pooled(info.RoutePoolSize)
 	if c.url == nil || !pooled || c.dedicated != "" {
@@ -150,8 +148,8 @@ func (t *target) NextAttempt(failures int) (pause time.Duration, again bool) {
 	return t.manager.settings().delay(t.explicit && !atOnce, failures), true
 }
 
-// wanted reports whether a route is still configured, or the place of a pool still
-// to be filled. When all connections are lost, the one that leads begins again.
+// wanted reports whether a route is still configured, or a pool slot still empty. When all
+// connections are lost, only the first is dialed again.
 func (m *Manager) wanted(t *target) bool {
 	if t.server == "" {
 		return !t.explicit || m.configured(t)
@@ -160,8 +158,8 @@ func (m *Manager) wanted(t *target) bool {
 	return linked && lacks
 }
 
-// configured reports whether a reload has left a route, and takes over what it has
-// changed of its URL. If there is none any more, the address is free.
+// configured reports whether a route is still configured after a reload, and adopts changes to its
+// URL. If it is not, its address is freed.
 func (m *Manager) configured(t *target) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -186,8 +184,8 @@ func (s *Settings) delay(explicit bool, failures int) time.Duration {
 	return d
 }
 
-// shouldRedial reports whether an address is dialed once more after its connection
-// ended, and waits as long as nothing is missing.
+// shouldRedial reports whether to dial an address again after its connection ended. It blocks for
+// as long as no connection is missing.
 func (m *Manager) shouldRedial(c *Conn, t *target) bool {
 	reason, _ := c.conn.Closed()
 	info := c.info.Load()
@@ -236,9 +234,9 @@ func (m *Manager) dial(t *target) (net.Conn, error) {
 	return t.dialer.Dial(m.settings().Network, host, port, dialTimeout)
 }
 
-// dialOtherAddresses dials the other servers behind a configured name once. Most are heard of
-// anyway, but where each server dials one by chance there may be groups of them that
-// know nothing of each other.
+// dialOtherAddresses dials the other addresses of a configured name once. Gossip finds most servers
+// anyway, but if each server dialed one at random, the cluster could split into groups that never
+// meet.
 func (m *Manager) dialOtherAddresses(t *target) {
 	others := t.dialer.Others()
 	if !t.explicit || t.server != "" || len(others) == 0 {

@@ -1,0 +1,60 @@
+package gateway
+
+// Hot path.
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/sublist"
+)
+
+// matchCache caches other clusters' interest in one account for one publisher. It belongs to the
+// publisher's goroutine.
+type matchCache struct{ clusters []*clusterCache }
+
+// clusterCache is the part of a matchCache for one cluster.
+type clusterCache struct {
+	conn     *Conn
+	interest *accountInterest // nil while there is none
+	cache    sublist.Cache[*interestEntry]
+}
+
+// matchCacheOf returns a publisher's cache for an account.
+func matchCacheOf(p *core.Publisher, acc *core.Account) *matchCache {
+	at := p.GatewayCache(acc)
+	m, _ := (*at).(*matchCache)
+	if m == nil {
+		m = new(matchCache)
+		*at = m
+	}
+	return m
+}
+
+// match is remoteInterest.match through the cache.
+func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
+	a := m.clusterOf(c)
+	if a.interest == nil {
+		if a.interest = c.interest.in(account); a.interest == nil {
+			return false, nil
+		}
+	}
+	return a.interest.findCounting(a.cache.Match(a.interest.subs, subject))
+}
+
+// clusterOf returns the cache for a connection's cluster. Adding one drops those of closed
+// connections.
+func (m *matchCache) clusterOf(c *Conn) *clusterCache {
+	for _, a := range m.clusters {
+		if a.conn == c {
+			return a
+		}
+	}
+	m.clusters = slices.DeleteFunc(m.clusters, func(a *clusterCache) bool {
+		_, closed := a.conn.conn.Closed()
+		return closed
+	})
+	a := &clusterCache{conn: c}
+	m.clusters = append(m.clusters, a)
+	return a
+}
