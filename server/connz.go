@@ -141,7 +141,7 @@ type Subsz struct {
 	Subs   []SubDetail `json:"subscriptions_list,omitempty"`
 }
 
-// SublistStats are the figures of the index of subscriptions.
+// SublistStats are the statistics of the subscription index.
 type SublistStats struct {
 	NumSubs      uint32  `json:"num_subscriptions"`
 	NumCache     uint32  `json:"num_cache"`

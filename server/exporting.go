@@ -27,7 +27,7 @@ type SpanExporter interface {
 	Export(r *trace.Recorder, server *trace.Server)
 	// ExportLife takes the record of a stored message's life in its stream. [otel.md 10]
 	ExportLife(server *trace.Server, l *trace.Life)
-	// Close sends what waits, and takes at most within. [O-33]
+	// Close flushes the buffered spans, waiting at most within. [O-33]
 	Close(within time.Duration)
 }
 
@@ -35,7 +35,7 @@ type SpanExporter interface {
 // environment configure it. Call it before Start.
 func (s *Server) ExportSpans(e SpanExporter) { s.exporter = e }
 
-// exportPatience is how long the end of a server waits for a collector. [O-33]
+// exportPatience is how long a shutdown waits for the collector. [O-33]
 const exportPatience = 5 * time.Second
 
 // startExport starts the export of spans, if it is configured.
@@ -70,7 +70,7 @@ func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 	}, nil
 }
 
-// stopExport sends what waits. Nothing is published any more.
+// stopExport flushes the buffered spans. Nothing is published any more.
 func (s *Server) stopExport() {
 	if s.exporter != nil {
 		s.exporter.Close(exportPatience)

@@ -18,7 +18,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// reserveBytes of the disk are kept back for making room on it when it is full.
+// reserveBytes of the disk are kept back, so that messages can still be removed when it is full.
 const reserveBytes = 4 << 20
 
 // newJetStream makes the engine of streams, nil if it is off or there is no
@@ -67,8 +67,8 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 // fullAcks is the feature flag for acknowledgements of the second form. [J-110]
 const fullAcks = "js_ack_fc_v2"
 
-// syncsAlways reports whether an acknowledgement means stable storage: it does
-// unless an interval is named.
+// syncsAlways reports whether messages are synced before they are acknowledged, which is the
+// default unless sync_interval is set.
 func syncsAlways(opts *Options) bool { return opts.SyncAlways || opts.SyncInterval == 0 }
 
 // nearestExisting returns the nearest folder above dir that is there.
@@ -268,8 +268,7 @@ func (s *Server) switchStreams(old, next *Options) error {
 	return err
 }
 
-// restartStreams closes all streams and opens them anew, as a reload does that turns JetStream off
-// and one that turns it on.
+// restartStreams closes and reopens all streams, like two reloads that turn JetStream off and on.
 func (s *Server) restartStreams() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()

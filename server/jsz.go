@@ -77,7 +77,7 @@ type ClusterInfo struct {
 	Replicas []*PeerInfo `json:"replicas,omitempty"`
 }
 
-// StreamState is what a stream has.
+// StreamState is the state of a stream.
 type StreamState struct {
 	Msgs        uint64            `json:"messages"`
 	Bytes       uint64            `json:"bytes"`

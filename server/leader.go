@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/standby"
 )
 
-// Where servers with JetStream do not share their streams, one leads: jetstream/standby
-// decides which. Here a server finds out about the others, at its start and from their
-// statistics.
+// Among servers with JetStream that do not share their streams, only one serves them;
+// jetstream/standby decides which. This file discovers the other servers, at the start and from
+// their statistics.
 
 // seekDuration is how long a server without streams waits at its start for another
 // server that serves some, before it serves streams itself.

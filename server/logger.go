@@ -93,7 +93,7 @@ func (s *Server) applyLevels() {
 	s.broker.SetProtocolLog(protocolLog(&opts))
 }
 
-// ReopenLogFile opens the log file again: somebody has moved the old one. [C-15]
+// ReopenLogFile reopens the log file, after log rotation. [C-15]
 func (s *Server) ReopenLogFile() {
 	s.mu.Lock()
 	f := s.logFile
@@ -158,19 +158,19 @@ func hasPlainPassword(opts *Options) bool {
 	return plain(opts.Password) || slices.ContainsFunc(opts.Users, func(u *conf.User) bool { return plain(u.Password) })
 }
 
-// Noticef logs what an operator wants to know.
+// Noticef logs a notice.
 func (s *Server) Noticef(format string, v ...any) { s.log.Noticef(format, v...) }
 
-// Warnf logs what may become a problem.
+// Warnf logs a warning.
 func (s *Server) Warnf(format string, v ...any) { s.log.Warnf(format, v...) }
 
-// Errorf logs what went wrong.
+// Errorf logs an error.
 func (s *Server) Errorf(format string, v ...any) { s.log.Errorf(format, v...) }
 
-// Fatalf logs what ends the server. It does not end it.
+// Fatalf logs a fatal error. It does not stop the server.
 func (s *Server) Fatalf(format string, v ...any) { s.log.Fatalf(format, v...) }
 
-// Debugf logs what helps to find a problem.
+// Debugf logs a debug message.
 func (s *Server) Debugf(format string, v ...any) { s.log.Debugf(format, v...) }
 
 // Tracef logs protocol lines.

@@ -31,7 +31,7 @@ import (
 // embeds it.
 type Options = conf.Options
 
-// ErrServerNotRunning is returned for what only a running server can do.
+// ErrServerNotRunning is returned by methods that need a running server.
 var ErrServerNotRunning = errors.New("server is not running")
 
 // Server is one NATS server.
@@ -49,7 +49,7 @@ type Server struct {
 	web           *web // nil without a WebSocket listener
 	monitor       *monitor.Monitor
 	system        *system.System   // nil without a system account
-	claimed       sync.Map         // *core.Account that its claims let store, here or elsewhere
+	claimed       sync.Map         // *core.Account whose claims enable JetStream, here or elsewhere
 	enabledLimits sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
 	routes        *route.Manager   // nil without a cluster
 	gateways      *gateway.Manager // nil without gateways
@@ -83,7 +83,7 @@ type Server struct {
 	loaded     atomic.Int64 // unix nanoseconds
 }
 
-// state is how far a server's life has gone.
+// state is the stage of a server's lifecycle.
 type state int
 
 const (
@@ -221,7 +221,7 @@ func (s *Server) start() error {
 		}
 	}
 	if err := s.writePortsFile(opts); err != nil {
-		s.log.Errorf("%v", err) // no reason not to serve clients
+		s.log.Errorf("%v", err) // clients are served anyway
 	}
 	s.publishChosenPorts()
 	s.log.Noticef("Server is ready")

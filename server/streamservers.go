@@ -7,13 +7,13 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// Servers with JetStream share one list of all streams, and begin it when more than half of them are
-// connected. Their number is cluster_size, or else follows from the configuration: one server for
-// each configured route and for each address of another cluster, except those that turn out to have
-// no JetStream. [JC-2] [JC-3]
+// Servers with JetStream share one list of all streams, which they create once more than half of
+// them are connected. Their number is cluster_size, or else follows from the configuration: one
+// server for each configured route and for each address of another cluster, except those that turn
+// out to have no JetStream. [JC-2] [JC-3]
 
-// sharesStreams reports whether this server serves streams together with others. It has to keep its
-// name for that.
+// sharesStreams reports whether this server serves streams together with others, which requires a
+// stable name.
 func sharesStreams(opts *Options) bool {
 	return opts.JetStreamClusterSize > 0 || opts.ServerName != "" && (opts.Cluster.Port != 0 || opts.Gateway.Name != "")
 }

@@ -11,7 +11,7 @@ import (
 // The monitoring pages as Go types, for HTTP, the system account and programs that
 // embed the server. Tools read the pages with the same types. [embedded.md 5]
 
-// Varz are the general figures of a server. Durations are nanoseconds, sizes bytes.
+// Varz are the general statistics of a server. Durations are nanoseconds, sizes bytes.
 type Varz struct {
 	ID                    string                `json:"server_id"`
 	Name                  string                `json:"server_name"`
@@ -183,7 +183,7 @@ type WebsocketOptsVarz struct {
 	Compression      bool          `json:"compression,omitempty"`
 }
 
-// JetStreamVarz are the general figures of streams, empty without JetStream.
+// JetStreamVarz is the JetStream section of Varz, empty without JetStream.
 type JetStreamVarz struct {
 	Config *JetStreamConfig `json:"config,omitempty"`
 	Stats  *JetStreamStats  `json:"stats,omitempty"`
@@ -204,7 +204,7 @@ type JetStreamStats struct {
 // JetStreamAPIStats count the calls of the JetStream API.
 type JetStreamAPIStats = api.Stats
 
-// MetaClusterInfo is the group of servers that replicates streams. Midge has none.
+// MetaClusterInfo describes the group of servers that keeps the list of streams.
 type MetaClusterInfo struct {
 	Name     string      `json:"name,omitempty"`
 	Leader   string      `json:"leader,omitempty"`

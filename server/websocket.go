@@ -62,7 +62,7 @@ func (w *web) apply(opts *Options) error {
 		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webHandshake),
 		Timeout: cmp.Or(o.HandshakeTimeout, webHandshake), SameOrigin: o.SameOrigin, Origins: origins,
 		Compression: o.Compression, Headers: make(http.Header),
-		// Nothing that waits for a connection is longer either.
+		// No more than this may be pending for a connection either.
 		MaxMessage: opts.MaxPending,
 	}
 	if o.NoTLS {

@@ -46,7 +46,7 @@ func queryPage[Answer, Options, Asked, Page any](o *Options, page func(Asked) (P
 // VarzOptions are the options of Varz: none.
 type VarzOptions struct{}
 
-// Varz returns the general figures of the server.
+// Varz returns the general statistics of the server.
 func (s *Server) Varz(*VarzOptions) (*Varz, error) { return convert[Varz](s.monitor.Varz()) }
 
 // Connz lists client connections.
