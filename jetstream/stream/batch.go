@@ -106,7 +106,7 @@ func (s *Stream) tryAtomic(b *atomicBatch, p *publication, why *api.Error) {
 
 // admitBatch applies the checks that every message of a batch must pass.
 func (s *Stream) admitBatch(p *publication) *api.Error {
-	c, size := s.Config(), len(p.header)+len(p.payload)
+	c := s.Config()
 	switch {
 	case c.Sealed:
 		return api.ErrStreamSealed
@@ -114,7 +114,7 @@ func (s *Stream) admitBatch(p *publication) *api.Error {
 		return api.ErrAtomicPublishDisabled
 	case len(p.headers.BatchID) > maxBatchID:
 		return api.ErrAtomicPublishInvalidBatchID
-	case c.MaxMsgSize >= 0 && size > int(c.MaxMsgSize) && !bytes.Equal(p.headers.BatchCommit, batchEOB):
+	case tooLarge(p, c) && !bytes.Equal(p.headers.BatchCommit, batchEOB):
 		return api.ErrStreamMessageExceedsMaximum
 	}
 	return nil

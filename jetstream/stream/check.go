@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -80,6 +81,22 @@ func (s *Stream) admit(p *publication) *refusal {
 		p.ttl = ttl
 	}
 	return nil
+}
+
+// checkRoom adds a message to this turn's usage, or returns the server or account limit that it
+// would exceed. [J-25]
+func (s *Stream) checkRoom(p *publication) *api.Error {
+	kind, size := s.Config().Storage, int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
+	why := s.Env.Host.Refuses(kind, s.uncounted+size)
+	if why != nil && s.staged == nil { // checkBatch has just counted
+		s.appendAccepted()
+		s.countUsage() // the append may have evicted messages
+		why = s.Env.Host.Refuses(kind, size)
+	}
+	if why == nil {
+		s.uncounted += size
+	}
+	return why
 }
 
 // checkHeaders checks what the message's headers ask for.
@@ -180,6 +197,12 @@ func (s *Stream) lastFor(subj []byte) uint64 {
 	}
 	return s.scratch.Seq
 }
+
+var (
+	rollupSub = []byte("sub")
+	rollupAll = []byte("all")
+	errRollup = errors.New("rollup not permitted")
+)
 
 // checkRollup validates the rollup header and sets p.rollup. [J-28]
 func checkRollup(p *publication, c *api.StreamConfig) *refusal {

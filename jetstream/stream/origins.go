@@ -115,10 +115,7 @@ func (s *Stream) admitsCopy(p *publication) bool {
 		p.ttl, _ = headers.ParseTTL(p.headers.TTL)
 	}
 	checkRollup(p, c) // where rollups are not allowed, it is an ordinary message
-	switch {
-	case s.failed.Load() != nil, c.Sealed:
-		return false
-	case c.MaxMsgSize >= 0 && len(p.header)+len(p.payload) > int(c.MaxMsgSize):
+	if s.failed.Load() != nil || c.Sealed || tooLarge(p, c) {
 		return false
 	}
 	return s.checkRoom(p) == nil
@@ -129,22 +126,6 @@ func (s *Stream) admitsCopy(p *publication) bool {
 func (s *Stream) appendCopy() bool {
 	s.appendAccepted()
 	return s.recs[len(s.recs)-1].Err == nil
-}
-
-// checkRoom adds a message to this turn's usage, or returns the server or account limit that it
-// would exceed. [J-25]
-func (s *Stream) checkRoom(p *publication) *api.Error {
-	kind, size := s.Config().Storage, int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
-	why := s.Env.Host.Refuses(kind, s.uncounted+size)
-	if why != nil && s.staged == nil { // checkBatch has just counted
-		s.appendAccepted()
-		s.countUsage() // the append may have evicted messages
-		why = s.Env.Host.Refuses(kind, size)
-	}
-	if why == nil {
-		s.uncounted += size
-	}
-	return why
 }
 
 // copyWaiting stores mirrored and sourced messages that were waiting for room.

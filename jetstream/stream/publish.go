@@ -127,12 +127,6 @@ func (s *Stream) storeOrRefuse(p *publication) {
 	}
 }
 
-var (
-	rollupSub = []byte("sub")
-	rollupAll = []byte("all")
-	errRollup = errors.New("rollup not permitted")
-)
-
 // refuse answers a message that is not stored.
 func (s *Stream) refuse(p *publication, why *refusal) {
 	s.countRefused(p, why.err)
