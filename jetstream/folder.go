@@ -2,8 +2,6 @@ package jetstream
 
 import (
 	"errors"
-	"fmt"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -16,19 +14,7 @@ import (
 
 // Stored lists the accounts that have streams on disk, except those whose names are too long for a
 // folder.
-func (e *Engine) Stored() []string {
-	names, err := e.opts.FS.List(e.dir())
-	if err != nil { // there is none yet
-		return nil
-	}
-	var list []string
-	for _, n := range names {
-		if name, err := url.PathUnescape(n); err == nil {
-			list = append(list, name)
-		}
-	}
-	return list
-}
+func (e *Engine) Stored() []string { return layout.Accounts(e.opts.FS, e.dir()) }
 
 // discardStream removes the files of a deleted or half-created stream, whose store is closed. A
 // crash leaves either the whole stream or remains that the next start removes.
@@ -66,20 +52,9 @@ func (t *tenant) noteForeign(dir, why string) {
 // findFolder returns an unused folder for a new stream. It also avoids collisions on
 // case-insensitive file systems.
 func (t *tenant) findFolder(streamName string) (dir string, err error) {
-	fs, parent := t.engine.opts.FS, t.folder()
-	for i := range layout.MaxCandidates {
-		name := layout.Candidate(streamName, i)
-		same := func(other string) bool { return strings.EqualFold(name, other) }
-		if slices.ContainsFunc(layout.ReferenceDirs, same) || t.anyStream(func(s *stream.Stream) bool { return same(path.Base(s.Dir)) }) {
-			continue
-		}
-		dir := path.Join(parent, name)
-		names, err := fs.List(dir)
-		if errors.Is(err, vfs.ErrNotExist) || err == nil && layout.Hollow(fs, dir, names) {
-			return dir, nil
-		}
-	}
-	return "", fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, streamName)
+	return layout.FreeFolder(t.engine.opts.FS, t.folder(), streamName, func(name string) bool {
+		return t.anyStream(func(s *stream.Stream) bool { return strings.EqualFold(name, path.Base(s.Dir)) })
+	})
 }
 
 // folder returns the account's folder. Accounts whose names differ only in case get distinct

@@ -1,5 +1,5 @@
-// Package layout says where the parts of a stream lie on disk, and what midge's files are
-// told by from those of others.
+// Package layout defines where the parts of a stream are on disk, and how midge's files are
+// distinguished from those of other programs.
 package layout
 
 import (
@@ -80,6 +80,20 @@ func AccountFolder(names []string, account string) string {
 		return apart
 	}
 	return name
+}
+
+// Accounts returns the accounts that have a folder in dir, by the names of the folders.
+func Accounts(fs vfs.FS, dir string) (list []string) {
+	names, err := fs.List(dir)
+	if err != nil { // there is none yet
+		return nil
+	}
+	for _, n := range names {
+		if name, err := url.PathUnescape(n); err == nil {
+			list = append(list, name)
+		}
+	}
+	return list
 }
 
 // StreamMeta is what is stored about a stream.
@@ -199,6 +213,23 @@ func Clear(fs vfs.FS, dir string, marks ...string) error {
 
 // ReferenceDirs are what a nats-server calls its own folders in that of an account.
 var ReferenceDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
+
+// FreeFolder returns the first candidate for a stream's folder in parent that holds nothing, is not
+// one of ReferenceDirs, and for whose name inUse returns false.
+func FreeFolder(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
+	for i := range MaxCandidates {
+		name := Candidate(stream, i)
+		if slices.ContainsFunc(ReferenceDirs, func(other string) bool { return strings.EqualFold(name, other) }) || inUse(name) {
+			continue
+		}
+		dir := path.Join(parent, name)
+		names, err := fs.List(dir)
+		if errors.Is(err, vfs.ErrNotExist) || err == nil && Hollow(fs, dir, names) {
+			return dir, nil
+		}
+	}
+	return "", fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, stream)
+}
 
 // MaxCandidates is how many folders are tried for one stream.
 const MaxCandidates = 1000
