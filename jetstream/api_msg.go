@@ -14,19 +14,15 @@ import (
 // getMsg answers STREAM.MSG.GET. [J-15]
 func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 	r.quiet = true
-	if api.Empty(r.payload) {
-		return api.ErrBadRequest
-	}
 	var q api.MsgGetRequest
-	if err := r.decode(&q); err != nil {
+	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
 	s, err := r.stream(3)
 	if err != nil {
 		return err
 	}
-	switch {
-	case !q.Selects() || q.Conflicts() || q.Batch > 0 || q.MaxBytes > 0:
+	if !q.Selects() || q.Conflicts() || q.Batch > 0 || q.MaxBytes > 0 {
 		return api.ErrBadRequest
 	}
 	var rec store.Record
@@ -51,11 +47,8 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 
 // deleteMsg answers STREAM.MSG.DELETE. [jetstream-api.md 6.4]
 func deleteMsg(r *request, a *api.SuccessResponse) *api.Error {
-	if api.Empty(r.payload) {
-		return api.ErrBadRequest
-	}
 	var q api.MsgDeleteRequest
-	if err := r.decode(&q); err != nil {
+	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
 	s, err := r.stream(3)

@@ -17,11 +17,8 @@ import (
 
 // restoreStream answers STREAM.RESTORE: the client sends the chunks. [J-121]
 func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
-	if api.Empty(r.payload) {
-		return api.ErrBadRequest
-	}
 	var q api.RestoreRequest
-	if err := r.decode(&q); err != nil {
+	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
 	name, t := r.tokens[2], r.tenant

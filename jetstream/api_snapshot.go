@@ -14,11 +14,8 @@ import (
 
 // snapshotStream answers STREAM.SNAPSHOT, and then sends the archive. [J-120]
 func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
-	if api.Empty(r.payload) {
-		return api.ErrBadRequest
-	}
 	var q api.SnapshotRequest
-	if err := r.decode(&q); err != nil {
+	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
 	if !subject.ValidLiteral(q.DeliverSubject) {

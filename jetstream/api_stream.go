@@ -15,9 +15,7 @@ func (t *tenant) env() *api.StreamEnv {
 	limit := t.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
 		Account: t.limit(), MaxDuplicate: limit, MaxPayload: t.engine.opts.MaxPayload,
-		Origin: func(name string) *api.StreamConfig {
-			return t.findConfig(name)
-		},
+		Origin: t.findConfig,
 	}
 }
 

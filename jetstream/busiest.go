@@ -50,7 +50,7 @@ func addBusiest(p *api.Jsz, tenants []*tenant, most int) {
 func (b *backlog) describe() *api.StreamDetail {
 	d := b.tenant.streamDetail(b.stream, api.JszOptions{})
 	if d == nil || b.stream.Inspect(func() {
-		list := slices.DeleteFunc(b.stream.SortedConsumers(), func(c *consumer.Consumer) bool { return c.Config().Direct })
+		list := b.stream.VisibleConsumers()
 		slices.SortStableFunc(list, func(x, y *consumer.Consumer) int { return cmp.Compare(y.Backlog(), x.Backlog()) })
 		for _, c := range list[:min(busiestConsumers, len(list))] {
 			i := c.Info()

@@ -89,10 +89,9 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 func (t *tenant) detail(o api.JszOptions) *api.AccountDetail {
 	u := t.usageHere()
 	d := &api.AccountDetail{Name: t.account.DisplayName(), ID: t.name, ServerStats: api.ServerStats{
-		Memory: u.Memory, Storage: u.Storage, ReservedMemory: u.ReservedMemory, ReservedStorage: u.ReservedStorage, Accounts: u.Streams,
+		Memory: u.Memory, Storage: u.Storage, ReservedMemory: u.ReservedMemory, ReservedStorage: u.ReservedStorage,
 		API: api.Stats{Level: api.Level, Total: t.apiTotal.Load(), Errors: t.apiErrors.Load()},
 	}}
-	d.Accounts = 0
 	if !o.Streams && !o.Consumers {
 		return d
 	}

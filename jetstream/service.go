@@ -253,16 +253,12 @@ func (r *request) respond(a answer, err *api.Error) {
 		return
 	}
 	if r.reply != "" {
-		r.publish.PublishAs(r.answerAccount(), []byte(r.reply), nil, nil, header, body)
+		r.publish.PublishAs(r.engine.system, []byte(r.reply), nil, nil, header, body)
 	}
 	if err != nil || !r.quiet {
 		r.audit(body)
 	}
 }
-
-// answerAccount returns the account that answers are published in: the one the request was
-// received in.
-func (r *request) answerAccount() *core.Account { return r.engine.system }
 
 // findCall looks the call up.
 func (r *request) findCall() *call {
@@ -294,6 +290,14 @@ func (r *request) checkCall(c *call) *api.Error {
 
 func (r *request) decode(into any) *api.Error {
 	return api.Decode(r.payload, into, r.engine.opts.Strict)
+}
+
+// decodeRequired is like decode, but an empty body is a bad request.
+func (r *request) decodeRequired(into any) *api.Error {
+	if api.Empty(r.payload) {
+		return api.ErrBadRequest
+	}
+	return r.decode(into)
 }
 
 func (r *request) decodeOptional(into any) *api.Error {
