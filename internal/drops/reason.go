@@ -23,7 +23,7 @@ const (
 	TraceDenied                      // its trace may not go where its headers say
 	NoTraceSupport                   // it is only to be traced, and the other server cannot
 	Duplicate                        // a stream has a message of this id
-	StreamLimits                     // a stream, or who may store, has no room
+	StreamLimits                     // the stream, account or server has no room
 	StreamRefused                    // a stream takes no such message
 	StreamNoInterest                 // no consumer of an interest stream wants it
 	TooManyRequests                  // too many wait for a stream, or for the API of streams
@@ -44,6 +44,42 @@ var names = [reasonCount]string{
 
 // String returns the name in pages and metrics.
 func (r Reason) String() string { return names[r] }
+
+// texts describe the reasons for people.
+var texts = [reasonCount]string{
+	NoInterest:         "nobody subscribes to it",
+	PublishDenied:      "its sender may not publish it",
+	SubscriptionDenied: "a subscriber, or another server, may not receive it",
+	NoEcho:             "the subscriber sent it, and wants only those of others",
+	AutoUnsubscribe:    "the subscriber has had as many as it asked for",
+	SubscriptionClosed: "the subscriber had just unsubscribed",
+	ClientClosed:       "the client left before it was written",
+	SlowConsumer:       "the client or server reads too slowly",
+	LinkDown:           "the link to another server ended before it was written",
+	MaxPayload:         "it is larger than its sender may send",
+	Mapping:            "the weights of a mapping do not add up to 100 %",
+	ImportChain:        "it has passed through too many service imports",
+	UnknownAccount:     "another server sent it for an account that this one does not have",
+	TraceDenied:        "its sender may not publish to where it wants the trace",
+	NoTraceSupport:     "it is only to be traced, and the next server cannot",
+	Duplicate:          "the stream has a message with its Nats-Msg-Id",
+	StreamLimits:       "the stream, account or server has no room for it",
+	StreamRefused:      "the stream does not take it",
+	StreamNoInterest:   "no consumer of the stream wants it",
+	TooManyRequests:    "too many wait for the stream, or for the JetStream API",
+	MaxDeliveries:      "the consumer has delivered it as often as it may",
+	Expired:            "it became too old in the stream",
+}
+
+// Explain returns what the name of a reason means, "" for a name that this version does not know.
+func Explain(name string) string {
+	for r, n := range names {
+		if n == name {
+			return texts[r]
+		}
+	}
+	return ""
+}
 
 // OfTrace returns the reason that a trace event gives for a message that was not
 // delivered. [T-31]
