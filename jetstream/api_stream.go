@@ -167,7 +167,7 @@ func (t *tenant) addStream(c *api.StreamConfig, servers []string) (*stream.Strea
 	}
 	if err := t.enlist(s, c); err != nil {
 		if lost := errors.Join(s.Messages.Close(), t.discardStream(s)); lost != nil {
-			t.engine.log.Warnf("JetStream stream '%s > %s' was not made: %v", t.name, s.Name, lost)
+			t.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", t.name, s.Name, lost)
 		}
 		return nil, err
 	}
@@ -252,7 +252,7 @@ func (t *tenant) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Err
 	}
 	if failed != nil {
 		if err := t.enlist(s, old); err != nil {
-			t.engine.log.Warnf("JetStream stream '%s > %s' has another configuration than the list of streams: %v", t.name, s.Name, err)
+			t.engine.log.Warnf("JetStream stream '%s > %s' differs from its entry in the list of streams: %v", t.name, s.Name, err)
 		}
 		if err := s.Save(old); t.member(s) == nil && err != nil {
 			return api.ErrStreamUpdate.With(err)

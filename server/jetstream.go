@@ -28,7 +28,7 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		return nil
 	}
 	if opts.NoSystemAccount {
-		s.log.Errorf("JetStream needs a system account to serve its API in: it is off")
+		s.log.Errorf("JetStream is disabled: its API needs a system account")
 		return nil
 	}
 	o := jetstream.Options{
@@ -296,7 +296,7 @@ func (s *Server) restartStreams() {
 func (s *Server) startJetStream(opts *Options) error {
 	s.log.Noticef("Starting JetStream")
 	if dir := s.streamsDir(opts); dir == conf.DefaultStoreDir() {
-		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: name another one than %s with store_dir or -sd", dir)
+		s.log.Warnf("Temporary storage directory used, data could be lost on system reboot: replace %s by setting store_dir or -sd", dir)
 	}
 	if err := s.jetstream.Load().Start(); err != nil {
 		return err

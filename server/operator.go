@@ -66,7 +66,7 @@ func trustOperators(opts *Options) (*operator.Trust, error) {
 	opts.SystemAccount = named
 	opts.NoSystemAccount = named == ""
 	if opts.NoSystemAccount && opts.JetStream {
-		return nil, errors.New("JetStream requires a system account: name one by system_account, or in the operator's JWT")
+		return nil, errors.New("JetStream requires a system account: set system_account, or name one in the operator's JWT")
 	}
 	if t.ServerURL != "" && (opts.Resolver == nil || opts.Resolver.Type == "") {
 		if opts.Resolver == nil {

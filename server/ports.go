@@ -95,7 +95,7 @@ func (s *Server) writePortsFile(opts *Options) error {
 	}
 	name := portsFile(opts.PortsFileDir)
 	if old, err := os.ReadFile(name); err == nil && !isPortsFile(old) {
-		return fmt.Errorf("ports file: %s exists and is something else: move it away", name)
+		return fmt.Errorf("ports file: %s exists and is not a ports file: move it away", name)
 	}
 	f, err := os.CreateTemp(opts.PortsFileDir, filepath.Base(name)+".*.tmp")
 	if err != nil {

@@ -77,7 +77,7 @@ func (s *Server) findStoreDir(opts *Options) error {
 	if err != nil {
 		return fmt.Errorf("jetstream store_dir: %w", err)
 	}
-	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: name a store_dir", s.streamsDir(opts), dir)
+	s.log.Warnf("JetStream: %s is in use, streams are kept in %s: set store_dir", s.streamsDir(opts), dir)
 	s.mu.Lock()
 	s.storeDir = dir
 	s.given.StoreDir = dir

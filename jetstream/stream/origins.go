@@ -36,7 +36,7 @@ func (s *Stream) syncOrigins() {
 		}
 		o, err := origin.New(s, &s.originEnv, src, mirror, s.lastTime)
 		if err != nil {
-			s.Env.Log.Errorf("JetStream stream '%s > %s' can not copy from %q: %v", s.Env.Account.Name(), s.Name, src.Name, err)
+			s.Env.Log.Errorf("JetStream stream '%s > %s' cannot copy from %q: %v", s.Env.Account.Name(), s.Name, src.Name, err)
 			return
 		}
 		s.origins = append(s.origins, o)

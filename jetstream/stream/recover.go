@@ -96,7 +96,7 @@ func (s *Stream) recoverConsumer(dir, fileName string) error {
 		return errInMemory
 	}
 	if meta.Config == nil || layout.FileName(meta.Name) != fileName && layout.DistinctFileName(meta.Name) != fileName {
-		return errors.New("the configuration is another consumer's")
+		return errors.New("the configuration belongs to another consumer")
 	}
 	c, err := consumer.Open(s, &s.consumerEnv, &meta)
 	if err != nil {

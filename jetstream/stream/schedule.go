@@ -182,7 +182,7 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
 	var err error
 	if sc.memory, err = s.Messages.Consumer(memoryPrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
-		s.Env.Log.Warnf("JetStream stream '%s > %s' does not keep the times of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
+		s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
 		return at
 	}
 	if kept := sc.memory.State().Delivered.Consumer; kept != 0 {
