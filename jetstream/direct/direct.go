@@ -1,4 +1,4 @@
-// Package direct answers direct gets: reads of a stream's messages beside the stream.
+// Package direct answers direct gets, which read a stream's store outside its goroutine.
 package direct
 
 import (

@@ -7,13 +7,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Log takes what each turn has changed in the store. Turns are numbered: what a
-// stream has to say about one waits until its index is agreed on.
+// Log records each turn's changes to the store. Turns are numbered, and a turn's effects wait until
+// its index is agreed on.
 type Log interface {
-	// Commit ends the changes of a turn, if there are any, with notes if there are copies. It
-	// returns the index of the last turn that has changed something, and reports whether that
-	// is agreed on already; if not, the stream hears of it when it is. After ErrNotYet the turn
-	// goes on, and is committed with what comes.
+	// Commit ends a turn's changes, if any, with notes if the stream is replicated. It returns the
+	// index of the last turn that changed something, and whether that is agreed on already; if not,
+	// the stream is notified later. After ErrNotYet the turn stays open, and is committed together
+	// with the next changes.
 	Commit(last uint64, changed bool, notes []Note) (index uint64, agreed bool, err error)
 	// ConfirmLead asks whether this copy still leads, for a turn that has only read. It returns the number
 	// of the question, whose answer the stream hears later; 0 needs none.
@@ -31,8 +31,7 @@ const (
 // ErrNotYet is the error of a turn that goes on until it can be proposed.
 var ErrNotYet = errors.New("the changes of this turn cannot be proposed yet")
 
-// Local is the log of a stream that is on this server only: what its store has is
-// agreed on.
+// Local is the log of an unreplicated stream: whatever its store has committed is agreed on.
 type Local struct{ Messages store.Stream }
 
 // Commit implements Log.

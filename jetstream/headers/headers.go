@@ -1,5 +1,5 @@
-// Package headers reads what the headers of a message ask of the stream that stores it.
-// A new header gets a field in Publish, and a case in its field method.
+// Package headers parses the message headers that streams understand. A new header gets a field in
+// Publish, and a case in its field method.
 package headers
 
 import (
@@ -18,9 +18,8 @@ import (
 
 // Hot path.
 
-// Publish holds the headers that a stream reads. Absent ones are nil, and so
-// are empty ones, but for the time zone. Names are case-sensitive.
-// [jetstream-api.md 8.2]
+// Publish holds the headers that a stream reads. Absent ones are nil, and so are empty ones, except
+// for the time zone. Names are case-sensitive. [jetstream-api.md 8.2]
 type Publish struct {
 	MsgID, ExpectedStream, ExpectedLast, ExpectedLastSubject, LastSubject, ExpectedLastID []byte
 	Rollup, TTL, Increment, Source                                                        []byte
@@ -61,7 +60,7 @@ func (h *Publish) Parse(hdr []byte) {
 // CRLF ends a line.
 var CRLF = []byte("\r\n")
 
-// field finds where the header of a name goes, nil for one that is not read.
+// field returns the field for a header name without "Nats-", nil if streams do not read it.
 func (h *Publish) field(name string) *[]byte {
 	switch name {
 	case "Msg-Id":
@@ -141,8 +140,8 @@ func DisableTrace(hdr []byte) []byte {
 	return h
 }
 
-// ParseTTL reads the life of a message: a duration or seconds, at least one second, or
-// "never". 0 is for a header without a value. [J-97]
+// ParseTTL parses a message's TTL: a duration or seconds, at least one second, or "never". It
+// returns 0 for a header without a value. [J-97]
 func ParseTTL(v []byte) (time.Duration, bool) {
 	text := string(v)
 	if text == "" {

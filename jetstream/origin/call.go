@@ -152,7 +152,7 @@ func (o *Origin) send(call string, reply, body []byte) bool {
 	var header []byte
 	if !o.plain {
 		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
-		if !o.mirror { // which may go on with a stream that was restored: see misfit
+		if !o.mirror { // a mirror may continue with a restored stream: see findMismatch
 			header = append(header, o.identity...)
 		}
 		header = append(header, "\r\n\r\n"...)

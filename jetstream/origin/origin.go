@@ -82,7 +82,7 @@ const (
 	originSilence = 3 * originBeat // then the consumer is gone
 	originRetry   = time.Second
 	originPatient = 15 * time.Second
-	originStall   = 5 * time.Minute // of heartbeats alone, see status
+	originStall   = 5 * time.Minute // of heartbeats alone, see handleStatus
 	mirrorLag     = 10              // at most, to answer direct gets
 	cursorPrefix  = "$source "
 	mirrorPrefix  = "$mirror "
