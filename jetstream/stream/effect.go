@@ -145,18 +145,6 @@ func (s *Stream) finishWaiting() {
 	}
 }
 
-// freeWork returns the part of the previous turn's memory that no effect still points to.
-func (s *Stream) freeWork() work {
-	if len(s.effects) > 0 && s.isShared() {
-		return work{}
-	}
-	if n := len(s.waiting); n > 0 { // the chunks are returned once it is agreed on
-		s.waiting[n-1].chunks = append(s.waiting[n-1].chunks, s.work.chunks...)
-		return work{items: s.work.items}
-	}
-	return s.work
-}
-
 // finishEffect sends one effect; err is that of the commit.
 func (s *Stream) finishEffect(e *effect, err error) {
 	if e.fn != nil {

@@ -71,11 +71,3 @@ func (s *Stream) Advise(subj, typ string, body func(advisory.Event) any) {
 	}
 	publish(nil)
 }
-
-// commitDeliveries commits again if consumers of a replicated stream have queued deliveries.
-func (s *Stream) commitDeliveries() {
-	if len(s.effects) > 0 && s.isShared() {
-		s.must = true
-		s.commitTurn()
-	}
-}

@@ -135,6 +135,18 @@ func (s *Stream) awaitWork() bool {
 	return true
 }
 
+// freeWork returns the part of the previous turn's memory that no effect still points to.
+func (s *Stream) freeWork() work {
+	if len(s.effects) > 0 && s.isShared() {
+		return work{}
+	}
+	if n := len(s.waiting); n > 0 { // the chunks are returned once it is agreed on
+		s.waiting[n-1].chunks = append(s.waiting[n-1].chunks, s.work.chunks...)
+		return work{items: s.work.items}
+	}
+	return s.work
+}
+
 // endTurn flushes what the turn has sent, arranges the next wake-up and unlocks busy.
 func (s *Stream) endTurn() {
 	s.publisher.EndBatch()
@@ -305,6 +317,14 @@ func (s *Stream) deliver(budget int) {
 	}
 	clear(list)
 	s.resting = list
+}
+
+// commitDeliveries commits again if consumers of a replicated stream have queued deliveries.
+func (s *Stream) commitDeliveries() {
+	if len(s.effects) > 0 && s.isShared() {
+		s.must = true
+		s.commitTurn()
+	}
 }
 
 // deliveryBudget is how many messages one consumer delivers before the others
