@@ -113,6 +113,7 @@ var graph = []layer{
 			"protocol", "internal/subject", "internal/token", nuid},
 	},
 	{packages: []string{"jetstream/dedupe"}},
+	{packages: []string{"jetstream/republish"}, may: []string{"internal/subject", "jetstream/api", "jetstream/clock", "jetstream/lifecycle", "jetstream/store"}},
 	{packages: []string{"jetstream/entry"}, may: []string{"jetstream/api", "jetstream/dedupe", "jetstream/layout", "jetstream/replica", "jetstream/store/..."}},
 	{ // Archives and their way to a client and back; knows no streams.
 		packages: []string{"jetstream/backup"},
@@ -121,9 +122,9 @@ var graph = []layer{
 	{ // One copy of a stream. What it needs of its account is an interface.
 		packages: []string{"jetstream/stream"},
 		may: join(helpers, "core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/clock", "jetstream/advisory", "jetstream/layout", "jetstream/lifecycle",
-			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
+			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "jetstream/republish", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
 	},
-	{packages: []string{"jetstream/direct"}, may: []string{"core", "jetstream/api", "jetstream/store", "jetstream/stream", "protocol"}},
+	{packages: []string{"jetstream/direct"}, may: []string{"core", "jetstream/api", "jetstream/republish", "jetstream/store", "jetstream/stream", "protocol"}},
 	{packages: []string{"jetstream/member"}, may: []string{"internal/group", "jetstream/api", "jetstream/entry", "jetstream/peers", "jetstream/quorum", "jetstream/replica", "jetstream/store/...", "jetstream/stream"}},
 	{ // Streams out of a nats-server's files and out of backups.
 		packages: []string{"jetstream/takeover"},

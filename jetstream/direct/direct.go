@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/republish"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/stream"
 	"github.com/midge-nats/midge/protocol"
@@ -97,7 +98,7 @@ func (g *Get) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 func (g *Get) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Record, more string) {
 	var header []byte
 	if !q.NoHeaders {
-		header = stream.AppendStoredHeader(nil, g.Stream.Name, rec)
+		header = republish.AppendStoredHeader(nil, g.Stream.Name, rec)
 		header = append(header[:len(header)-2], more+"\r\n"...)
 	}
 	p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, header, rec.Payload)

@@ -156,7 +156,9 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
-		s.republish.send(s, e.record, e.seq)
+		if subj, header, payload := s.republish.Apply(s.Name, e.record, e.seq); subj != nil {
+			s.SendNow(subj, nil, nil, header, payload)
+		}
 	case e.kind == effectMessage:
 		s.SendNow(e.message.to, e.message.reply, e.message.shown, e.message.header, e.message.payload)
 	case len(e.reply) == 0 || e.kind == effectNothing:

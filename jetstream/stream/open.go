@@ -14,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/origin"
+	"github.com/midge-nats/midge/jetstream/republish"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/memory"
@@ -107,7 +108,7 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		s.transform = tr
 	}
 	if r := cfg.RePublish; r != nil {
-		rp, err := newRepublish(r)
+		rp, err := republish.New(r)
 		if err != nil {
 			return err
 		}

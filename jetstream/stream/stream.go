@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/dedupe"
 	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/origin"
+	"github.com/midge-nats/midge/jetstream/republish"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/trace"
@@ -75,7 +76,7 @@ type Stream struct {
 	subsMu    sync.Mutex           // guards subs where the stream has copies
 	subs      []*core.Subscription // of the stream's subjects
 	transform *subject.Transform   // of incoming subjects, nil for none
-	republish *republish           // nil for none
+	republish *republish.Rule      // nil for none
 	// agreedConfig is the configuration that all copies have, or are to have.
 	agreedConfig *api.StreamConfig
 	offline      map[string]string // file names of consumers that cannot be opened, and why; immutable

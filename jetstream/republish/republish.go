@@ -1,4 +1,6 @@
-package stream
+// Package republish turns a stored message into one for subscribers: with headers that say where
+// it is stored, and under the subject that its stream republishes it on.
+package republish
 
 import (
 	"fmt"
@@ -11,34 +13,36 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// republish copies what is stored to other subjects. [J-91]
-type republish struct {
+// Rule is a stream's compiled republish setting. [J-91]
+type Rule struct {
 	to          *subject.Transform
 	headersOnly bool
 }
 
-func newRepublish(r *api.RePublish) (*republish, error) {
+// New compiles a republish setting.
+func New(r *api.RePublish) (*Rule, error) {
 	t, err := api.NewTransform(api.SubjectTransform{Source: r.Source, Destination: r.Destination})
 	if err != nil {
 		return nil, err
 	}
-	return &republish{to: t, headersOnly: r.HeadersOnly}, nil
+	return &Rule{to: t, headersOnly: r.HeadersOnly}, nil
 }
 
-// send republishes one stored message; before is the previous sequence on its subject.
-func (r *republish) send(s *Stream, m *store.Record, before uint64) {
+// Apply returns the message to publish for one that a stream has stored; subj is nil if there is
+// none. before is the previous sequence on its subject.
+func (r *Rule) Apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
 	to, ok := r.to.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
-		return
+		return nil, nil, nil
 	}
-	header := AppendStoredHeader(nil, s.Name, m)
+	header = AppendStoredHeader(nil, stream, m)
 	header = fmt.Appendf(header[:len(header)-2], "Nats-Last-Sequence: %d\r\n", before)
-	payload := m.Payload
+	payload = m.Payload
 	if r.headersOnly {
 		header = fmt.Appendf(header, "Nats-Msg-Size: %d\r\n", len(payload))
 		payload = nil
 	}
-	s.SendNow([]byte(to), nil, nil, append(header, "\r\n"...), payload)
+	return []byte(to), append(header, "\r\n"...), payload
 }
 
 // AppendStoredHeader appends a message's headers, followed by its stream, subject, sequence and
