@@ -112,6 +112,20 @@ type PlacedMeta struct {
 	Former *Former `json:"former,omitempty"`
 }
 
+// WriteStream saves what is stored about a stream in its folder dir. group is its Raft group, "" for
+// none.
+func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
+	meta := PlacedMeta{StreamMeta: stream, Group: group}
+	if folder := path.Base(dir); folder != stream.Name {
+		meta.Folder = folder
+	}
+	text, err := json.Marshal(&meta)
+	if err != nil {
+		return err
+	}
+	return metafile.Write(fs, dir, StreamFile, text)
+}
+
 // ReadPlaced reads the configuration of a stream, and reports whether one of its two copies is damaged.
 func ReadPlaced(fs vfs.FS, dir string) (m *PlacedMeta, damaged bool, err error) {
 	text, err := metafile.Read(fs, dir, StreamFile)

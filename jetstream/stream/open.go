@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"encoding/json"
 	"errors"
 	"path"
 	"slices"
@@ -18,7 +17,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/memory"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // New makes a stream that has no store yet. dir is its folder, "" for a stream in
@@ -39,15 +37,7 @@ func (s *Stream) Save(cfg *api.StreamConfig) error {
 	if s.Dir == "" {
 		return nil
 	}
-	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: s.Name, Created: s.Created, Config: cfg}, Group: s.Group}
-	if folder := path.Base(s.Dir); folder != s.Name {
-		meta.Folder = folder
-	}
-	text, err := json.Marshal(&meta)
-	if err != nil {
-		return err
-	}
-	return metafile.Write(s.Env.FS, s.Dir, layout.StreamFile, text)
+	return layout.WriteStream(s.Env.FS, s.Dir, layout.StreamMeta{Name: s.Name, Created: s.Created, Config: cfg}, s.Group)
 }
 
 // Open opens the store and recovers the stream's state from it.
