@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/subject"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
@@ -41,44 +42,55 @@ func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	if done, err := r.placeStream(&q.StreamConfig); done {
 		return err
 	}
-	t.change.Lock()
-	defer t.change.Unlock()
-	old := t.stream(q.Name)
-	if old == nil {
-		if why := t.offlineReason(q.Name); why != "" {
-			return api.ErrStreamOfflineReason.With(why)
-		}
-		if t.restoring[q.Name] {
-			return api.ErrStreamNameExist
-		}
-		if err := t.admitStream(&q.StreamConfig); err != nil {
-			return err
-		}
-	}
-	if err := q.Prepare(t.env(), q.Pedantic); err != nil {
+	s, made, err := t.findOrAddStream(&q, r.Servers)
+	if err != nil {
 		return err
 	}
-	if q.Replicas > 1 && r.engine.shared.Load() == nil {
-		return api.ErrStreamReplicasNotSupported
-	}
-	q.Stamp()
-	if old != nil {
-		if !old.Config().Equal(&q.StreamConfig) {
-			return api.ErrStreamNameExist
-		}
-	} else {
-		var err *api.Error
-		if old, err = t.addStream(&q.StreamConfig, r.Servers); err != nil {
-			return err
-		}
+	if made {
 		defer r.adviseStream(q.Name, "CREATED", "create") // which the stream itself may store
+	}
+	// Not under change: the other servers need theirs to make a copy, and may be creating streams too.
+	if m := t.member(s); m != nil && !m.AwaitLeader(peers.Patience) {
+		return api.ErrStreamCreate.With(errUnanswered)
 	}
 	a.DidCreate = true
 	if r.engine.shared.Load() != nil {
-		a.Cluster = t.clusterInfo(old)
+		a.Cluster = t.clusterInfo(s)
 	}
-	old.DescribeOrigins(&a.StreamInfo) // clients check their request against it
-	return old.Describe(&a.StreamInfo, nil, nil)
+	s.DescribeOrigins(&a.StreamInfo) // clients check their request against it
+	return s.Describe(&a.StreamInfo, nil, nil)
+}
+
+// findOrAddStream returns the stream that a request describes, and whether it was made for it.
+func (t *tenant) findOrAddStream(q *api.StreamRequest, servers []string) (s *stream.Stream, made bool, err *api.Error) {
+	t.change.Lock()
+	defer t.change.Unlock()
+	if s = t.stream(q.Name); s == nil {
+		if why := t.offlineReason(q.Name); why != "" {
+			return nil, false, api.ErrStreamOfflineReason.With(why)
+		}
+		if t.restoring[q.Name] {
+			return nil, false, api.ErrStreamNameExist
+		}
+		if err := t.admitStream(&q.StreamConfig); err != nil {
+			return nil, false, err
+		}
+	}
+	if err := q.Prepare(t.env(), q.Pedantic); err != nil {
+		return nil, false, err
+	}
+	if q.Replicas > 1 && t.engine.shared.Load() == nil {
+		return nil, false, api.ErrStreamReplicasNotSupported
+	}
+	q.Stamp()
+	if s == nil {
+		s, err = t.addStream(&q.StreamConfig, servers)
+		return s, true, err
+	}
+	if !s.Config().Equal(&q.StreamConfig) {
+		return nil, false, api.ErrStreamNameExist
+	}
+	return s, false, nil
 }
 
 // admitStream returns an error if the account or the server has no room for another stream.

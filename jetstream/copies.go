@@ -40,7 +40,7 @@ func (sh *sharing) joinGroup(group string) quorum.Machine {
 }
 
 // addCopies lists a new stream that is open, and has the servers that shall have it form its group.
-// It returns when the stream serves.
+// The stream serves when one of the others has its copy.
 func (t *tenant) addCopies(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
 	sh := t.engine.shared.Load()
 	if sh == nil {
@@ -57,15 +57,15 @@ func (t *tenant) addCopies(s *stream.Stream, c *api.StreamConfig, servers []stri
 	return nil
 }
 
-// beginGroup has the only copy of a stream, which is open, begin its group, and returns when the
-// stream serves. Until then its folder does not name the group: whoever finds it like this begins
+// beginGroup has the only copy of a stream, which is open, begin its group, and returns when that is
+// on disk. Until then its folder does not name the group: whoever finds it like this begins
 // again. After an error other than errUnanswered the stream is closed.
 func (t *tenant) beginGroup(s *stream.Stream, l *meta.Stream) error {
 	m, found, err := t.foundGroup(s, l)
 	if err != nil {
 		return err
 	}
-	if !found && !m.AwaitLeader(peers.Patience) {
+	if !found && !m.AwaitFounded(peers.Patience) {
 		return errUnanswered
 	}
 	if err = s.SaveGroup(l.Group); err != nil {

@@ -51,11 +51,12 @@ type Options struct {
 type Member struct {
 	Stream *stream.Stream
 
-	opt   Options
-	copy  *stream.Copy
-	state atomic.Pointer[Leadership]
-	held  atomic.Bool // it leads, and the stream does not know yet
-	ended atomic.Bool
+	opt     Options
+	elected chan struct{} // has an element once this copy has been elected
+	copy    *stream.Copy
+	state   atomic.Pointer[Leadership]
+	held    atomic.Bool // it leads, and the stream does not know yet
+	ended   atomic.Bool
 	// leftOut is set with it if the others have gone on without this copy.
 	leftOut atomic.Bool
 	// failed is when the copy could not go on, nil if it can.
@@ -102,7 +103,7 @@ type answer struct {
 
 // New makes an open stream, which has not been started, a copy of its group.
 func New(s *stream.Stream, opt Options) (*Member, error) {
-	m := &Member{Stream: s, opt: opt, answers: make(map[string]*answer)}
+	m := &Member{Stream: s, opt: opt, elected: make(chan struct{}, 1), answers: make(map[string]*answer)}
 	m.state.Store(&Leadership{Since: time.Now().UTC()})
 	m.unsaved.Store(1)
 	m.healFromOthers()
@@ -193,6 +194,17 @@ func (m *Member) AwaitLeader(patience time.Duration) bool {
 		<-time.After(quorum.TickInterval / 20)
 	}
 	return m.Leadership().Leads
+}
+
+// AwaitFounded is AwaitLeader for a group that Found has begun: it returns when that is on disk, and does
+// not wait for other servers.
+func (m *Member) AwaitFounded(patience time.Duration) bool {
+	select {
+	case <-m.elected:
+		return true
+	case <-time.After(patience):
+		return false
+	}
 }
 
 // HandOver has another server lead, the named one or, without a name, the one that has most, when the
@@ -349,6 +361,10 @@ func (m *Member) IsRead() bool { return m.Stream.Config().AllowDirect }
 // copies is there: nothing is acknowledged that only one server has.
 func (m *Member) Lead(term uint64) {
 	m.term = term
+	select {
+	case m.elected <- struct{}{}:
+	default:
+	}
 	m.held.Store(true)
 	m.answering.Store(true)
 	m.serveHeld()

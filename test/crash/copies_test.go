@@ -196,3 +196,21 @@ func (x *trio) audit() {
 	}
 	x.t.Logf("%d messages", len(x.acks))
 }
+
+// Clients on all servers create streams with three copies at the same time. Each server then leads some of
+// them and makes copies for the others, and none waits for another in a circle.
+func TestStreamsAreCreatedAtOnce(t *testing.T) {
+	t.Parallel()
+	x := startTrio(t, "always")
+	x.create(jetstream.StreamConfig{Name: "S", Replicas: 3})
+	harness.Parallel(t, 18, 6, func(i int) error {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		name := fmt.Sprint("S", i)
+		_, err := x.near[i%3].CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: 3})
+		if err == nil {
+			_, err = x.near[i%3].Publish(ctx, name, nil)
+		}
+		return err
+	})
+}
