@@ -31,6 +31,7 @@ type catchUp struct {
 	needed      bool
 	silentTicks int // since the leader was heard, while needed
 
+	queued      uint64 // the leader whose message came while too many groups were busy, 0 for none
 	busy        bool
 	tries       int    // how often it has begun to ask
 	from        uint64 // the member that is asked
@@ -54,34 +55,70 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	first := m.GetIndex()
 	commit := g.node.BasicStatus().GetCommit()
 	c := &g.catchUp
-	switch {
+	switch c.queued = 0; {
 	case c.done && c.at.Index+1 >= first && c.at.Index > commit:
 		g.reportInstalled()
 	case commit+1 >= first:
 		g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: m.From, To: m.To, Term: m.Term, Snapshot: snapshot(journal.Mark{Index: commit}, &g.members)})
+	case c.busy:
+	case g.host.countCatchUps() >= maxCatchUps:
+		c.queued = m.GetFrom()
 	default:
 		g.requestState(p, m.GetFrom())
 	}
 }
 
-// requestState begins to ask for the state, unless too many groups of this server do already. Every
-// second time it asks a copy that does not lead: a busy leader, which works ahead, may have no
-// moment in which it can show its state.
-func (g *Group) requestState(p *peer, from uint64) {
-	c := &g.catchUp
-	busy := 0
-	for _, x := range g.host.groups {
-		if x.catchUp.busy {
-			busy++
+// countCatchUps returns how many groups of this server are asking for their state.
+func (h *Host) countCatchUps() (n int) {
+	for _, g := range h.awake {
+		if g.catchUp.busy {
+			n++
 		}
 	}
-	if c.busy || busy >= maxCatchUps {
-		return // the leader sends its message again
+	return n
+}
+
+// startCatchUps has groups that wait for their state ask for it, as far as there is room.
+func (h *Host) startCatchUps() {
+	room := maxCatchUps - h.countCatchUps()
+	for i := 0; i < len(h.awake) && room > 0; i++ {
+		g := h.awake[(i+h.ticks)%len(h.awake)] // one that gets no answer does not hold up the same ones
+		if from := g.chooseSource(); from != raft.None {
+			g.requestState(g.findPeer(from), from)
+			room--
+		}
 	}
+}
+
+// chooseSource returns the member to ask for the state now, 0 if this copy does not wait for it or reaches none.
+func (g *Group) chooseSource() uint64 {
+	c := &g.catchUp
+	if c.busy || !c.needed && c.queued == 0 || g.err != nil || g.doubt != nil && g.doubt.leader == 0 {
+		return raft.None
+	}
+	from := g.node.BasicStatus().Lead
+	if !c.needed && from != c.queued {
+		c.queued = 0 // the next leader says whether its log will do
+		return raft.None
+	}
+	// Without a leader any member will do: it also knows if this one was removed.
+	if n := len(g.members.list); from == raft.None && n > 0 {
+		from = g.members.list[g.host.ticks%n].ID
+	}
+	if from == g.id || g.findPeer(from) == nil {
+		return raft.None
+	}
+	return from
+}
+
+// requestState begins to ask for the state. Every second time it asks a copy that does not lead: a busy
+// leader, which works ahead, may have no moment in which it can show its state.
+func (g *Group) requestState(p *peer, from uint64) {
+	c := &g.catchUp
 	if c.tries++; c.tries%2 == 0 {
 		p, from = g.findOtherMember(p, from)
 	}
-	c.busy, c.done, c.from, c.ask, c.at = true, false, from, nil, journal.Mark{}
+	c.busy, c.done, c.queued, c.from, c.ask, c.at = true, false, 0, from, nil, journal.Mark{}
 	g.requestNextPart(p)
 }
 
@@ -209,7 +246,7 @@ func (g *Group) installPart(x *part, first bool) {
 		return
 	}
 	if err != nil {
-		c.busy = false // tickCatchUp begins again
+		c.busy = false // startCatchUps begins again
 		return
 	}
 	if ask != nil {
@@ -280,24 +317,13 @@ func (g *Group) answerStateRequests() {
 	}
 }
 
-// tickCatchUp begins again when an answer is lost.
+// tickCatchUp gives up when an answer is lost. startCatchUps begins again.
 func (g *Group) tickCatchUp() {
 	c := &g.catchUp
 	if c.busy && len(g.retries) == 0 {
 		if c.waitedTicks++; c.waitedTicks > answerTicks {
 			c.busy = false
 		}
-	}
-	if !c.needed || c.busy || g.err != nil || g.doubt != nil && g.doubt.leader == 0 {
-		return
-	}
-	// Without a leader any member will do: it also knows if this one was removed.
-	from := g.node.BasicStatus().Lead
-	if n := len(g.members.list); from == raft.None && n > 0 {
-		from = g.members.list[g.host.ticks%n].ID
-	}
-	if p := g.findPeer(from); p != nil && from != g.id {
-		g.requestState(p, from)
 	}
 }
 

@@ -24,6 +24,12 @@ func (g *Group) Want(servers []string) {
 	}
 	g.wanted = slices.Clone(servers)
 	g.wake()
+	g.scheduleWork()
+}
+
+// isGrowing reports whether the group has fewer members than are wanted, or some that still learn.
+func (g *Group) isGrowing() bool {
+	return len(g.members.list) < len(g.wanted) || g.members.countVoters() < len(g.members.list)
 }
 
 // changeNextMember takes the next step towards the servers that are wanted.

@@ -233,6 +233,7 @@ func (h *Host) Tick() {
 	for _, g := range slices.Clone(h.awake) {
 		g.tick()
 	}
+	h.startCatchUps()
 }
 
 // Receive takes a frame from another server, and keeps it. What is malformed is dropped,
@@ -310,7 +311,9 @@ func (h *Host) Work() *Batch {
 		g := h.dirty[0]
 		h.dirty = h.dirty[1:]
 		g.dirty = false
-		g.work()
+		if g.work(); g.leads && g.isGrowing() {
+			g.changeNextMember() // without waiting for a tick: somebody may wait for a new stream
+		}
 	}
 	for _, p := range h.peers {
 		if p.urgent {
