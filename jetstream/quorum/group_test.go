@@ -591,3 +591,16 @@ func TestLogIsKeptForCopiesThatAreBehind(t *testing.T) {
 		t.Errorf("the log of %d entries begins behind %d: %v", g.applied, g.log.Base().Index, err)
 	}
 }
+
+// The leader of a group at rest comes back with an empty disk before anybody has missed it. The others notice
+// that it is not the same member, elect, and take it in anew. [JC-95]
+func TestLeaderReturnsAtOnceWithoutItsDisk(t *testing.T) {
+	w := newCluster(t)
+	w.pass(t, "at rest", w.settled)
+	leader := w.leader(0)
+	w.lose(leader)
+	if err := w.start(slices.Index(w.servers, leader)); err != nil {
+		t.Fatal(err)
+	}
+	w.pass(t, "complete again", w.settled)
+}

@@ -281,8 +281,11 @@ func (h *Host) heardFrom(p *peer, now mark) {
 	if p.run != now.run {
 		p.run, p.out = now.run, nil // what it holds was for the run before
 	}
-	if p.gone || p.disk != now.disk {
-		p.disk = now.disk
+	before := p.disk
+	if p.disk = now.disk; before != 0 && before != now.disk {
+		h.handleServerLost(p) // it was not missed, but its members are gone with its journal
+	}
+	if p.gone || before != now.disk {
 		h.handleServerBack(p)
 	}
 }

@@ -36,6 +36,7 @@ type server struct {
 	batch    *Batch
 	paused   int // steps
 	backup   *backup
+	setBack  bool // it has an old copy of its disk, and does not know yet
 }
 
 // backup is a copy of a server's disk.
@@ -244,7 +245,7 @@ func (w *world) healthy() bool {
 		var list []Member
 		for _, name := range want {
 			s := w.servers[slices.IndexFunc(w.servers, func(s *server) bool { return s.name == name })]
-			if s.host == nil || s.host.Group(groupName(i)) == nil {
+			if s.host == nil || s.setBack || s.host.Group(groupName(i)) == nil {
 				return false
 			}
 			g := s.host.Group(groupName(i))
@@ -267,7 +268,7 @@ func (w *world) lose(s *server) {
 	w.logf("%s loses its disk", s.name)
 	w.stop(s, false)
 	was := s.disk
-	s.disk, s.machines, s.backup = vfs.NewMem(), [simGroups]*machine{}, nil
+	s.disk, s.machines, s.backup, s.setBack = vfs.NewMem(), [simGroups]*machine{}, nil, false
 	if w.plant == keepsNumber {
 		w.pretend(s, was)
 	}
@@ -358,7 +359,7 @@ func (w *world) restore(s *server) error {
 	w.stats.oldDisks++
 	w.logf("%s gets an old disk", s.name)
 	w.stop(s, false)
-	s.disk = s.backup.disk.Clone()
+	s.disk, s.setBack = s.backup.disk.Clone(), true
 	for i := range s.machines {
 		w.newMachine(s, i, s.backup.machines[i])
 	}
@@ -385,7 +386,7 @@ func (w *world) work(s *server) error {
 	if err := s.host.Err(); errors.Is(err, ErrSetBack) {
 		// It comes back as somebody else, with nothing.
 		w.stop(s, false)
-		s.machines = [simGroups]*machine{}
+		s.machines, s.setBack = [simGroups]*machine{}, false
 		_, err := journal.SetAside(s.disk, "journal")
 		return err
 	} else if err != nil {
