@@ -216,7 +216,7 @@ func (t *tenant) growToGroup(s *stream.Stream, l *meta.Listing) error {
 		return err
 	}
 	next := stream.New(t.streamEnv, l.Settings, s.Created, s.Dir)
-	next.Copied = true
+	next.Copied, next.Identity = true, l.Identity
 	err := next.Open(l.Settings)
 	if err == nil {
 		err = t.beginGroup(next, l.Stream)
@@ -308,7 +308,7 @@ func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 	case s.Group == "" && l.Holder != t.engine.opts.ServerName:
 		return errTaken // it was a stream of its own, or a copy that somebody has made
 	}
-	s.Copied = true
+	s.Copied, s.Identity = true, l.Identity // a store that has never had a message has none on disk
 	if err := s.Open(l.Settings); err != nil {
 		return err
 	}

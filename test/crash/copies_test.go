@@ -214,3 +214,25 @@ func TestStreamsAreCreatedAtOnce(t *testing.T) {
 		return err
 	})
 }
+
+// A stream has no message yet when the server that created it is killed. The copy there takes up the messages
+// that the others have stored when the server is back.
+func TestEmptyCopyOutlivesKill(t *testing.T) {
+	t.Parallel()
+	x := startTrio(t, "always")
+	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	x.whole()
+	founder := int(s.CachedInfo().Cluster.Leader[1] - '1')
+	harness.Kill(t, x.servers[founder])
+	stop := x.begin()
+	x.progress("without the server that created the stream")
+	x.servers[founder] = harness.StartBinary(t, x.configs[founder])
+	x.whole()
+	harness.Kill(t, x.servers[(founder+1)%3])
+	x.progress("with its copy")
+	stop()
+	if _, line, found := strings.Cut(x.servers[founder].Log(), "cannot go on"); found {
+		t.Errorf("the copy cannot go on%.200s", line)
+	}
+	x.audit()
+}
