@@ -11,6 +11,7 @@ import (
 // one that has been evicted.
 type Pages struct {
 	mu    sync.Mutex
+	limit int // of slots, which are made when they are needed: most stores of a server rest
 	slots []slot
 	where map[PageKey]int
 	hand  int
@@ -32,7 +33,7 @@ type slot struct {
 
 // NewPages returns a cache for about so many bytes.
 func NewPages(bytes int) *Pages {
-	return &Pages{slots: make([]slot, 0, max(16, bytes/format.PageBytes)), where: map[PageKey]int{}}
+	return &Pages{limit: max(16, bytes/format.PageBytes), where: map[PageKey]int{}}
 }
 
 // Get returns a page, nil if it is not there.
@@ -55,7 +56,7 @@ func (c *Pages) Put(k PageKey, data []byte) {
 	if _, ok := c.where[k]; ok {
 		return
 	}
-	if len(c.slots) < cap(c.slots) {
+	if len(c.slots) < c.limit {
 		c.where[k] = len(c.slots)
 		c.slots = append(c.slots, slot{key: k, data: data})
 		return
@@ -75,9 +76,7 @@ func (c *Pages) Drop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.where)
-	clear(c.slots)
-	c.slots = c.slots[:0]
-	c.hand = 0
+	c.slots, c.hand = nil, 0
 }
 
 // Tidy forgets all pages if none was wanted since the last look.
