@@ -156,21 +156,22 @@ func (m *Manager) claimPlace(c *Conn, id string, theirs int) (displaced *Conn, f
 	return old, first, true
 }
 
-// releasePlace frees a connection's slot, and reports whether it was the last of the pool.
-func (m *Manager) releasePlace(c *Conn, id string) (last bool) {
+// releasePlace frees a connection's slot, and reports whether it was the last of the pool, and
+// the last of all to that server.
+func (m *Manager) releasePlace(c *Conn, id string) (lastOfPool, last bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.peers[id]
 	if p == nil || c.slot >= len(p.slots) || p.connAtPlaceOf(c) != c {
-		return false
+		return false, false
 	}
 	p = p.replace(c, nil)
 	m.peers[id] = p
-	if len(p.conns()) == 0 {
+	if last = len(p.conns()) == 0; last {
 		delete(m.peers, id)
 	}
 	m.publishPeersLocked()
-	return c.dedicated == "" && p.empty()
+	return c.dedicated == "" && p.empty(), last
 }
 
 // publishPeersLocked updates the lock-free snapshot of the peers.

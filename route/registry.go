@@ -67,8 +67,15 @@ func replaces(later, first *Conn, greater bool) bool {
 }
 
 func (m *Manager) unregister(c *Conn) {
-	if info := c.info.Load(); info != nil && m.releasePlace(c, info.ServerID) {
+	info := c.info.Load()
+	if info == nil {
+		return
+	}
+	lastOfPool, last := m.releasePlace(c, info.ServerID)
+	if lastOfPool {
 		m.deps.Changed()
+	}
+	if last { // so nothing that the server has sent is read afterwards, and taken for a sign of life
 		m.deps.Left(info.ServerName)
 	}
 }
