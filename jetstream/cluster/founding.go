@@ -111,10 +111,11 @@ func (m *Member) yieldsTo(o *Member) bool {
 }
 
 // isSmaller reports whether this server has to leave its list, which is in use, for another one that is:
-// two systems have begun one each before they were linked, and the larger list stays.
+// two systems have begun one each before they were linked, and the larger list stays. One without a leader
+// does not count: most of its members may have lost it, and begun this one.
 func isSmaller(self *Member, others []*Member) bool {
 	return self.Usable && slices.ContainsFunc(others, func(o *Member) bool {
-		if !o.Usable || o.List == "" || o.List == self.List {
+		if !o.Usable || o.Leaderless || o.List == "" || o.List == self.List {
 			return false
 		}
 		return o.Members > self.Members || o.Members == self.Members && o.List < self.List

@@ -18,6 +18,8 @@ type Member struct {
 	Usable bool   `json:"usable,omitempty"`
 	// Members is how many servers keep it.
 	Members int `json:"members,omitempty"`
+	// Leaderless is set while it knows of nobody who leads that list.
+	Leaderless bool `json:"leaderless,omitempty"`
 	// Founder is the server that it would have begin a list.
 	Founder string `json:"founder,omitempty"`
 	// Leaving is set when it ends in good order.

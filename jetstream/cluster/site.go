@@ -476,7 +476,7 @@ func (s *Site) joinGroup(group string) quorum.Machine {
 
 // announceSelf tells the others of this server.
 func (s *Site) announceSelf() {
-	s.self.Place = s.opt.Place()
+	s.self.Place, s.self.Leaderless = s.opt.Place(), s.group == nil || s.group.Leader() == ""
 	text, err := json.Marshal(&s.self)
 	if err != nil {
 		s.opt.Log.Errorf("JetStream cluster: %v", err)

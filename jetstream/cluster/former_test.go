@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// Two servers of three lose their disks while the third is away, and begin a new list. The third returns with the
+// former one, which counts three members and can never have a leader. Whoever hears of the other first, the list that
+// works stays, with its streams.
+func TestFormerListDoesNotEndTheNewOne(t *testing.T) {
+	for tenths := range time.Duration(10) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, 3)
+			defer n.stopAll()
+			all := []string{"N1", "N2", "N3"}
+			n.start(all...)
+			n.wait(5 * time.Second)
+			n.stop(all...)
+			n.disks["N2"], n.disks["N3"] = vfs.NewMem(), vfs.NewMem()
+			n.start("N2", "N3")
+			n.wait(5 * time.Second)
+			if err := n.add(n.leader("N2", "N3"), "NEW"); err != nil {
+				t.Fatal(err)
+			}
+			n.move(1, "N1")
+			n.wait(450 * time.Millisecond) // so that the servers do not speak at the same moments
+			n.start("N1")
+			n.wait(time.Second + tenths*time.Second/10)
+			n.move(0, "N1")
+			n.wait(10 * time.Second)
+			if log := n.logs["N2"].String(); strings.Contains(log, errSmaller.Error()) {
+				t.Fatalf("N2 has given up the list that works:\n%s", log)
+			}
+			n.leader(all...)
+			n.has(all, "NEW")
+		})
+	}
+}
+
+// Two systems have a list each when they are linked. The larger one stays.
+func TestLargerListStays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.move(1, "N4", "N5")
+		all := []string{"N1", "N2", "N3", "N4", "N5"}
+		n.start(all...)
+		n.wait(5 * time.Second)
+		n.leader("N4", "N5")
+		if err := n.add(n.leader("N1", "N2", "N3"), "ONE"); err != nil {
+			t.Fatal(err)
+		}
+		n.move(0, "N4", "N5")
+		n.wait(10 * time.Second)
+		n.leader(all...)
+		n.has(all, "ONE")
+	})
+}
