@@ -1,0 +1,94 @@
+package jetstream_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// askToRemove sends a call that names a server, and returns the code of its error, 0 for none.
+func askToRemove(t *testing.T, nc *nats.Conn, subject string, server int) jetstream.ErrorCode {
+	t.Helper()
+	var answer struct{ Error jetstream.APIError }
+	harness.RequestJSON(t, nc, subject, fmt.Sprintf(`{"peer":"N%d"}`, server+1), &answer)
+	return answer.Error.ErrorCode
+}
+
+// Each server that had a stream at first is taken off it in turn, also the only one of a stream with one copy. The
+// stream has all its messages after each. [JC-35] [JC-36]
+func TestRemovedCopiesLeaveTheStreamWhole(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 4, 0)
+	s.awaitKeepers(4)
+	js := s.clients[0]
+	for _, copies := range []int{1, 3} {
+		name := fmt.Sprint("S", copies)
+		s.fill(js, name, copies)
+		for _, server := range s.findCopies(js, name) {
+			if code := askToRemove(t, s.conns[0], "$JS.API.STREAM.PEER.REMOVE."+name, server); code != 0 {
+				t.Fatalf("taking %s off N%d is refused with %d", name, server+1, code)
+			}
+			s.await(name+" has moved", func() error {
+				if now := s.findCopies(js, name); len(now) != copies || slices.Contains(now, server) {
+					return fmt.Errorf("it is on %d", now)
+				}
+				return nil
+			})
+			s.awaitWhole(js, name)
+		}
+		check(t, js.DeleteStream(t.Context(), name)) // else the last server waits for one to hand it over to
+	}
+}
+
+// A copy that no other server can take is not removed. [JC-35] [JC-36]
+func TestLastCopyIsNotRemoved(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 1, 0)
+	s.fill(s.clients[0], "S", 1)
+	if code := askToRemove(t, s.conns[0], "$JS.API.STREAM.PEER.REMOVE.S", 0); code != 10075 {
+		t.Fatalf("removing the last copy is answered with %d", code)
+	}
+	s.awaitWhole(s.clients[0], "S")
+}
+
+// A server with the only copy of a stream is taken out of the system. No other server begins that stream anew: it
+// is offline, and is back with all its messages when its server is. [JC-37]
+func TestStreamOfARemovedServerComesBackWhole(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.awaitKeepers(3)
+	away := s.fill(s.clients[0], "S", 1)
+	here := (away + 1) % 3
+	s.stop(away)
+	awaitOffline := func() {
+		s.await("the stream is offline", func() error {
+			_, err := s.describe(s.clients[here], "S")
+			if isError(err, 10194) {
+				t.Fatalf("the stream was given to a server that does not have it: %v", err)
+			}
+			if !isError(err, 10118) {
+				return fmt.Errorf("its info says %w", err)
+			}
+			return nil
+		})
+	}
+	awaitOffline()
+	system := harness.Connect(t, s.servers[here], nats.UserInfo("sys", "sys"))
+	if code := askToRemove(t, system, "$JS.API.SERVER.REMOVE", away); code != 0 {
+		t.Fatalf("removing the server is refused with %d", code)
+	}
+	s.await("two servers keep the list", func() error {
+		if list := s.describeList(here); list.Size != 2 {
+			return fmt.Errorf("%d do", list.Size)
+		}
+		return nil
+	})
+	awaitOffline()
+	s.start(away)
+	s.awaitWhole(s.clients[here], "S")
+}
