@@ -5,7 +5,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS  = -s -w -X github.com/midge-nats/midge/server.build=$(VERSION)
 FUZZTIME ?= 3s
 
-.PHONY: help demo test check unit blackbox bench fuzz lint build pictures image image-test package compose-test soak man conformance conformance-update clean
+.PHONY: help demo test check unit blackbox bench fuzz lint build pictures image image-test package compose-test soak planted man conformance conformance-update clean
 
 help: ## what there is
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-20s %s\n", $$1, $$2}'
@@ -38,6 +38,9 @@ pictures: build ## take the pictures of the README anew, with chromium
 
 soak: ## random tests for FACTOR times as long as in CI
 	@.ci/soak $(or $(FACTOR),10)
+
+planted: ## plant defects in replication, one at a time, and see that tests find them
+	MIDGE_PLANTED=1 $(GO) test -v -count 1 -timeout 30m ./test/planted
 
 lint: ## golangci-lint, pinned in internal/tools; built the first time, which takes minutes
 	@tool=$$(.ci/tool internal/tools) && $$tool run
