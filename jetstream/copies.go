@@ -47,7 +47,7 @@ func (t *tenant) addCopies(s *stream.Stream, c *api.StreamConfig, servers []stri
 		return api.ErrStreamReplicasNotSupported
 	}
 	entry := &meta.Stream{ID: identity(s), Members: servers, Created: s.Created, Holder: t.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.Messages.(*file.Store).Identity()}
-	if err := sh.enlist(t.name, entry, c, false); err != nil {
+	if err := sh.list.Enlist(t.name, entry, c, false); err != nil {
 		return err
 	}
 	if err := t.beginGroup(s, entry); err != nil {
@@ -232,7 +232,7 @@ func (t *tenant) shrinkToOne(m *member.Member, l *meta.Listing) error {
 	}
 	entry, sh, s := *l.Stream, t.engine.shared.Load(), m.Stream
 	entry.Group, entry.Identity, entry.Holder = "", 0, ""
-	if err := sh.enlist(t.name, &entry, l.Settings, false); err != nil {
+	if err := sh.list.Enlist(t.name, &entry, l.Settings, false); err != nil {
 		return err
 	}
 	sh.streams.AwaitAlone(meta.Key{Account: t.name, Stream: s.Name})

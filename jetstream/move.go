@@ -45,7 +45,7 @@ func (t *tenant) enlistOn(s *stream.Stream, l *meta.Listing, c *api.StreamConfig
 		// A name of its own: somebody may still have the group that there was before.
 		entry.Group, entry.Identity, entry.Holder = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), t.engine.opts.ServerName
 	}
-	return t.engine.shared.Load().enlist(t.name, &entry, c, false)
+	return t.engine.shared.Load().list.Enlist(t.name, &entry, c, false)
 }
 
 // relocate returns the servers that shall have a stream with its next configuration. [JC-39]
@@ -170,31 +170,7 @@ func removeServer(r *request, a *api.SuccessResponse) *api.Error {
 	if q.Peer == "" && q.ID == "" {
 		return api.ErrBadRequest
 	}
-	sh := r.engine.shared.Load()
-	i := slices.IndexFunc(sh.site.State().Members, cluster.MatchServer(&q))
-	if i < 0 {
-		return api.ErrClusterServerNotMember
-	}
-	if err := sh.site.Remove(sh.site.State().Members[i]); err != nil {
-		return api.ErrClusterNotAvail
-	}
-	sh.changes.Lock()
-	defer sh.changes.Unlock()
-	for k, l := range sh.streams.All() {
-		if l.Group == "" || !slices.ContainsFunc(l.Members, cluster.MatchServer(&q)) {
-			continue
-		}
-		servers, err := sh.placer.PlaceWithout(sh.site.State(), l, sh.engine.opts.ClusterName, cluster.MatchServer(&q))
-		if err != nil {
-			sh.engine.log.Warnf("JetStream stream '%s > %s' has a copy less: %v", k.Account, k.Stream, err)
-			continue
-		}
-		entry := *l.Stream
-		entry.Members, entry.Revision = servers, l.Revision+1
-		if err := sh.changeError(sh.site.Change(func(l *meta.List) error { return l.Put(k, &entry) })); err != nil {
-			return err
-		}
-	}
-	a.Success = true
-	return nil
+	err := r.engine.shared.Load().list.RemoveServer(cluster.MatchServer(&q))
+	a.Success = err == nil
+	return err
 }

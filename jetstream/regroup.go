@@ -65,7 +65,7 @@ func (sh *sharing) beginFormer(b *regroup.Beginning) error {
 		ID: c.ID, Members: b.Servers, Created: s.Created, Holder: sh.engine.opts.ServerName, Group: "S-" + c.ID,
 		Identity: s.Messages.(*file.Store).Identity(), Former: &c.Former,
 	}
-	if err := sh.enlist(t.name, entry, m.Config, true); err != nil {
+	if err := sh.list.Enlist(t.name, entry, m.Config, true); err != nil {
 		s.ReturnQuota()
 		return errors.Join(err, s.Messages.Close())
 	}
@@ -96,7 +96,7 @@ func (t *tenant) settleFormer(m *member.Member) {
 	if entry.Holder == l.Holder && len(entry.Members) == len(l.Members) {
 		return
 	}
-	if err := sh.enlist(t.name, &entry, l.Settings, false); err != nil {
+	if err := sh.list.Enlist(t.name, &entry, l.Settings, false); err != nil {
 		t.engine.log.Debugf("JetStream stream %s: %v", m.Stream.Name, err)
 	}
 }

@@ -1,12 +1,10 @@
 package jetstream
 
 import (
-	"encoding/json"
 	"errors"
 	"maps"
 	"path"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/peers"
-	"github.com/midge-nats/midge/jetstream/quorum"
+	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/regroup"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/stream"
@@ -39,14 +37,13 @@ type sharing struct {
 	changedStreams *queue.Queue[meta.Key] // streams whose copies here may have to change
 	copies         member.Registry
 	placer         cluster.Placer
+	list           *registrar.Registrar
 	regroup        *regroup.Regrouper
 	handled        callqueue.Handled
 	work           func(r *request) // answers a call; a field, since the calls use it
 
 	workers group.Group
 	stop    chan struct{}
-
-	changes sync.Mutex // held while the leader checks and lists a stream
 
 	elsewhere  peers.StoredElsewhere
 	held       atomic.Bool  // see holdsStreams
@@ -58,8 +55,6 @@ type sharing struct {
 // What servers ask of each other.
 const (
 	callServe    = "serve"    // a call of the API: forwarded
-	callList     = "list"     // of the leader: listRequest
-	callUnlist   = "strike"   // of the leader: unlistRequest
 	callDescribe = "describe" // about streams: describeQuestion
 	callUsage    = "usage"    // of an account: its name
 )
@@ -92,6 +87,7 @@ func (e *Engine) startSharing() error {
 	if err != nil {
 		return err
 	}
+	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Log: e.log, Blocks: sh.regroup.BlocksStream}
 	e.shared.Store(sh)
 	sh.leaderSeen.Store(time.Now().UnixNano())
 	if leader := e.standby.Former(); leader != "" || !sh.site.CameWithList() && !sh.site.State().Usable {
@@ -138,10 +134,8 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 			sh.engine.serveForwarded(p, f)
 			return nil, nil
 		})
-	case callList:
-		return answerWith(c, func(q *listRequest) (any, *api.Error) { return nil, sh.listStream(q) })
-	case callUnlist:
-		return answerWith(c, func(q *unlistRequest) (any, *api.Error) { return nil, sh.removeListed(q) })
+	case registrar.CallList, registrar.CallUnlist:
+		return nil, sh.list.Answer(c)
 	case callDescribe:
 		return answerWith(c, func(q *describeQuestion) (any, *api.Error) { return sh.describe(q), nil })
 	case callUsage:
@@ -163,54 +157,6 @@ func answerWith[Q any](c *peers.Call, answer func(q *Q) (any, *api.Error)) (any,
 	return answer(q)
 }
 
-// listRequest is a stream that a server has, for the list.
-type listRequest struct {
-	Account string      `json:"account"`
-	Stream  string      `json:"stream"`
-	Entry   meta.Stream `json:"entry"`
-	// Offered is set if the server has found the stream on its disk: the list may have it elsewhere.
-	Offered bool `json:"offered,omitempty"`
-}
-
-// unlistRequest is a stream that a server is about to delete.
-type unlistRequest struct {
-	Account string `json:"account"`
-	Stream  string `json:"stream"`
-	ID      string `json:"id"`
-}
-
-// askLeader has whoever leads the list do something.
-func (sh *sharing) askLeader(what string, q any, here func() *api.Error) *api.Error {
-	for deadline := time.Now().Add(electionPatience); ; <-time.After(quorum.TickInterval / 10) {
-		err := api.ErrClusterNotAvail
-		if leader, known := sh.leader(); known && leader == sh.engine.opts.ServerName {
-			err = here()
-		} else if known {
-			err = sh.askServer(leader, what, q)
-		}
-		// While one leader hands over to the next, neither changes the list. Nothing is done twice: what
-		// is there already is the same.
-		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode || time.Now().After(deadline) {
-			return err
-		}
-	}
-}
-
-// askServer asks the server that leads the list, for as long as it does.
-func (sh *sharing) askServer(leader, what string, q any) *api.Error {
-	err := sh.peers.Ask(leader, what, q, nil, func() bool {
-		now, known := sh.leader()
-		return known && now != leader
-	})
-	if refused := (*api.Error)(nil); errors.As(err, &refused) {
-		return refused
-	} else if err != nil {
-		sh.engine.log.Debugf("JetStream: %v", err)
-		return api.ErrClusterNotAvail
-	}
-	return nil
-}
-
 // enlist has the list say that a stream is here, with a configuration. It is refused if that
 // has anything in common with another one. A server that is alone has no list.
 func (t *tenant) enlist(s *stream.Stream, c *api.StreamConfig) *api.Error {
@@ -227,80 +173,7 @@ func (t *tenant) enlist(s *stream.Stream, c *api.StreamConfig) *api.Error {
 			entry.Members = append(entry.Members, c.Server)
 		}
 	}
-	return sh.enlist(t.name, &entry, c, offered)
-}
-
-// enlist has the list take an entry with a configuration.
-func (sh *sharing) enlist(account string, entry *meta.Stream, c *api.StreamConfig, offered bool) *api.Error {
-	text, err := json.Marshal(c)
-	if err != nil {
-		return api.ErrStreamCreate.With(err)
-	}
-	entry.Config = text
-	q := &listRequest{account, c.Name, *entry, offered}
-	return sh.askLeader(callList, q, func() *api.Error { return sh.listStream(q) })
-}
-
-// unlist has the list say that a stream is deleted, and returns when this server knows it too.
-func (sh *sharing) unlist(account, name, id string) *api.Error {
-	q := &unlistRequest{account, name, id}
-	err := sh.askLeader(callUnlist, q, func() *api.Error { return sh.removeListed(q) })
-	if err == nil {
-		sh.streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
-	}
-	return err
-}
-
-// listStream puts a stream into the list, which this server leads.
-func (sh *sharing) listStream(q *listRequest) *api.Error {
-	config := new(api.StreamConfig)
-	if err := json.Unmarshal(q.Entry.Config, config); err != nil {
-		return api.ErrBadRequest
-	}
-	sh.changes.Lock()
-	defer sh.changes.Unlock()
-	if l := sh.streams.Live(q.Account, q.Stream); l != nil {
-		if l.ID != q.Entry.ID || q.Offered && (!slices.Equal(l.Members, q.Entry.Members) || q.Entry.Former != nil && l.Holder != q.Entry.Holder) {
-			return api.ErrStreamNameExist
-		}
-		q.Entry.Revision = l.Revision + 1
-	} else if sh.regroup.BlocksStream(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
-		return api.ErrClusterNotAvail
-	}
-	if sh.overlaps(q.Account, config) {
-		return api.ErrStreamSubjectOverlap
-	}
-	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return sh.changeError(sh.site.Change(func(l *meta.List) error { return l.Put(k, &q.Entry) }))
-}
-
-func (sh *sharing) overlaps(account string, c *api.StreamConfig) (yes bool) {
-	sh.streams.Each(account, func(name string, l *meta.Listing) bool {
-		yes = name != c.Name && l.Settings.Overlap(c)
-		return !yes
-	})
-	return yes
-}
-
-// removeListed takes a stream out of the list, which this server leads.
-func (sh *sharing) removeListed(q *unlistRequest) *api.Error {
-	sh.changes.Lock()
-	defer sh.changes.Unlock()
-	if l := sh.streams.Live(q.Account, q.Stream); l == nil || l.ID != q.ID {
-		return nil
-	}
-	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return sh.changeError(sh.site.Change(func(l *meta.List) error { return l.Delete(k) }))
-}
-
-func (sh *sharing) changeError(err error) *api.Error {
-	if err == nil {
-		return nil
-	}
-	if !errors.Is(err, cluster.ErrNoLeader) {
-		sh.engine.log.Warnf("JetStream: %v", err)
-	}
-	return api.ErrClusterNotAvail
+	return sh.list.Enlist(t.name, &entry, c, offered)
 }
 
 // offerInterval is how often a server looks whether the list has all its streams.
@@ -389,7 +262,7 @@ func (sh *sharing) renewInMemory(k meta.Key) bool {
 		return true // it had copies on disk, or is being moved
 	}
 	l := sh.streams.Live(k.Account, k.Stream)
-	err := sh.unlist(k.Account, k.Stream, l.ID)
+	err := sh.list.Unlist(k.Account, k.Stream, l.ID)
 	if err == nil && l.Settings.Retention != api.InterestRetention {
 		_, err = t.addStream(l.Settings, nil)
 	}
@@ -408,7 +281,7 @@ func (t *tenant) findConflict(s *stream.Stream) error {
 	}
 	if l := sh.streams.Live(t.name, s.Name); l != nil && (l.ID != identity(s) || !slices.Contains(l.Members, t.engine.opts.ServerName)) {
 		return errTaken
-	} else if l == nil && sh.overlaps(t.name, s.Config()) {
+	} else if l == nil && sh.streams.Overlaps(t.name, s.Config()) {
 		return errTaken
 	}
 	return nil
@@ -426,7 +299,7 @@ func (t *tenant) listUnlisted(s *stream.Stream) error {
 	if sh == nil || t.listing(s.Name) != nil {
 		return nil
 	}
-	if _, known := sh.leader(); !known {
+	if _, known := sh.list.Leader(); !known {
 		return nil // it is offered later
 	}
 	if err := t.enlist(s, s.Config()); err != nil && err.IsTaken() {

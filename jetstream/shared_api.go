@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -67,38 +68,25 @@ func (r *request) isOurs() (bool, *api.Error) {
 		}
 	}
 	if st.Leader == "" || !st.Usable {
-		return r.direct && !sh.holdCall(r, time.Unix(0, sh.leaderSeen.Load()), sh.leader), api.ErrClusterNotAvail // [JC-47]
+		return r.direct && !sh.holdCall(r, time.Unix(0, sh.leaderSeen.Load()), sh.list.Leader), api.ErrClusterNotAvail // [JC-47]
 	}
 	return st.Leads, nil
 }
 
-const (
-	// electionPatience is how long a call waits for somebody who leads the list. [JC-23]
-	electionPatience = 2 * time.Second
-	// maxHeld bounds the calls that wait for that.
-	maxHeld = 1000
-)
-
-// leader returns the server that leads the list, and whether there is one.
-func (sh *sharing) leader() (string, bool) {
-	st := sh.site.State()
-	if st.Leads {
-		return sh.engine.opts.ServerName, true
-	}
-	return st.Leader, st.Leader != "" && st.Usable
-}
+// maxHeld bounds the calls that wait for a leader.
+const maxHeld = 1000
 
 // holdCall keeps a call until there is a leader again, of the list or of a stream, and reports whether
 // it does: not for ever, not for too many, and not where there has been none for long.
 func (sh *sharing) holdCall(r *request, since time.Time, find func() (server string, known bool)) bool {
-	if r.held || time.Since(since) > electionPatience || sh.heldCalls.Load() >= maxHeld {
+	if r.held || time.Since(since) > registrar.ElectionPatience || sh.heldCalls.Load() >= maxHeld {
 		return false
 	}
 	sh.heldCalls.Add(1)
 	r.held = true
 	sh.engine.workers.Go("jetstream held call", func() {
 		defer sh.heldCalls.Add(-1)
-		deadline := time.Now().Add(electionPatience)
+		deadline := time.Now().Add(registrar.ElectionPatience)
 		leader, known := find()
 		for ; !known && time.Now().Before(deadline); leader, known = find() {
 			if <-time.After(10 * time.Millisecond); !sh.engine.isStarted() {
@@ -178,7 +166,7 @@ func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
 	if l == nil {
 		return false, nil
 	}
-	return true, sh.unlist(r.tenant.name, name, l.ID)
+	return true, sh.list.Unlist(r.tenant.name, name, l.ID)
 }
 
 // describeQuestion asks a server about streams that it has.

@@ -127,3 +127,12 @@ func (l *Listing) Desired(id func(server string) string, typ, text string) *api.
 	}
 	return d
 }
+
+// Overlaps reports whether another stream of an account has a subject in common with c.
+func (d *Directory) Overlaps(account string, c *api.StreamConfig) (yes bool) {
+	d.Each(account, func(name string, l *Listing) bool {
+		yes = name != c.Name && l.Settings.Overlap(c)
+		return !yes
+	})
+	return yes
+}

@@ -1,0 +1,185 @@
+// Package registrar changes the list of streams (jetstream/meta) for any server of a system: it asks the
+// server that leads the list, which checks that no two streams have a name or a subject in common.
+package registrar
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/cluster"
+	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/peers"
+	"github.com/midge-nats/midge/jetstream/quorum"
+)
+
+// ElectionPatience is how long a call waits for somebody who leads. [JC-23]
+const ElectionPatience = 2 * time.Second
+
+// What servers ask of the one that leads the list.
+const (
+	CallList   = "list"   // listRequest
+	CallUnlist = "strike" // unlistRequest
+)
+
+// Logger takes what goes wrong.
+type Logger interface {
+	Debugf(format string, v ...any)
+	Warnf(format string, v ...any)
+}
+
+// Registrar is one server's access to the list. Any goroutine may call its methods.
+type Registrar struct {
+	// Immutable after construction; all are required.
+	Server  string // the name of this one
+	Site    *cluster.Site
+	Streams *meta.Directory
+	Peers   *peers.Peers
+	Placer  *cluster.Placer
+	Log     Logger
+	// Blocks reports whether a stream of a former cluster is about to take the name of a new one.
+	Blocks func(k meta.Key, id string) bool
+
+	changes sync.Mutex // held while the leader checks and lists a stream
+}
+
+// listRequest is a stream that a server has, for the list.
+type listRequest struct {
+	Account string      `json:"account"`
+	Stream  string      `json:"stream"`
+	Entry   meta.Stream `json:"entry"`
+	// Offered is set if the server has found the stream on its disk: the list may have it elsewhere.
+	Offered bool `json:"offered,omitempty"`
+}
+
+// unlistRequest is a stream that a server is about to delete.
+type unlistRequest struct {
+	Account string `json:"account"`
+	Stream  string `json:"stream"`
+	ID      string `json:"id"`
+}
+
+// Leader returns the server that leads the list, and whether there is one.
+func (r *Registrar) Leader() (string, bool) {
+	st := r.Site.State()
+	if st.Leads {
+		return r.Server, true
+	}
+	return st.Leader, st.Leader != "" && st.Usable
+}
+
+// Enlist has the list take an entry with a configuration.
+func (r *Registrar) Enlist(account string, entry *meta.Stream, c *api.StreamConfig, offered bool) *api.Error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return api.ErrStreamCreate.With(err)
+	}
+	entry.Config = text
+	q := &listRequest{account, c.Name, *entry, offered}
+	return r.askLeader(CallList, q, func() *api.Error { return r.listStream(q) })
+}
+
+// Unlist has the list say that a stream is deleted, and returns when this server knows it too.
+func (r *Registrar) Unlist(account, name, id string) *api.Error {
+	q := &unlistRequest{account, name, id}
+	err := r.askLeader(CallUnlist, q, func() *api.Error { return r.removeListed(q) })
+	if err == nil {
+		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
+	}
+	return err
+}
+
+// askLeader has whoever leads the list do something.
+func (r *Registrar) askLeader(what string, q any, here func() *api.Error) *api.Error {
+	for deadline := time.Now().Add(ElectionPatience); ; <-time.After(quorum.TickInterval / 10) {
+		err := api.ErrClusterNotAvail
+		if leader, known := r.Leader(); known && leader == r.Server {
+			err = here()
+		} else if known {
+			err = r.askServer(leader, what, q)
+		}
+		// While one leader hands over to the next, neither changes the list. Nothing is done twice: what
+		// is there already is the same.
+		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+// askServer asks the server that leads the list, for as long as it does.
+func (r *Registrar) askServer(leader, what string, q any) *api.Error {
+	err := r.Peers.Ask(leader, what, q, nil, func() bool {
+		now, known := r.Leader()
+		return known && now != leader
+	})
+	if refused := (*api.Error)(nil); errors.As(err, &refused) {
+		return refused
+	} else if err != nil {
+		r.Log.Debugf("JetStream: %v", err)
+		return api.ErrClusterNotAvail
+	}
+	return nil
+}
+
+// listStream puts a stream into the list, which this server leads.
+func (r *Registrar) listStream(q *listRequest) *api.Error {
+	config := new(api.StreamConfig)
+	if err := json.Unmarshal(q.Entry.Config, config); err != nil {
+		return api.ErrBadRequest
+	}
+	r.changes.Lock()
+	defer r.changes.Unlock()
+	if l := r.Streams.Live(q.Account, q.Stream); l != nil {
+		if l.ID != q.Entry.ID || q.Offered && (!slices.Equal(l.Members, q.Entry.Members) || q.Entry.Former != nil && l.Holder != q.Entry.Holder) {
+			return api.ErrStreamNameExist
+		}
+		q.Entry.Revision = l.Revision + 1
+	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
+		return api.ErrClusterNotAvail
+	}
+	if r.Streams.Overlaps(q.Account, config) {
+		return api.ErrStreamSubjectOverlap
+	}
+	k := meta.Key{Account: q.Account, Stream: q.Stream}
+	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Put(k, &q.Entry) }))
+}
+
+// removeListed takes a stream out of the list, which this server leads.
+func (r *Registrar) removeListed(q *unlistRequest) *api.Error {
+	r.changes.Lock()
+	defer r.changes.Unlock()
+	if l := r.Streams.Live(q.Account, q.Stream); l == nil || l.ID != q.ID {
+		return nil
+	}
+	k := meta.Key{Account: q.Account, Stream: q.Stream}
+	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Delete(k) }))
+}
+
+func (r *Registrar) changeError(err error) *api.Error {
+	if err == nil {
+		return nil
+	}
+	if !errors.Is(err, cluster.ErrNoLeader) {
+		r.Log.Warnf("JetStream: %v", err)
+	}
+	return api.ErrClusterNotAvail
+}
+
+// Answer does what another server asks with CallList or CallUnlist.
+func (r *Registrar) Answer(c *peers.Call) *api.Error {
+	if c.What == CallList {
+		q := new(listRequest)
+		if err := c.Read(q); err != nil {
+			return err
+		}
+		return r.listStream(q)
+	}
+	q := new(unlistRequest)
+	if err := c.Read(q); err != nil {
+		return err
+	}
+	return r.removeListed(q)
+}

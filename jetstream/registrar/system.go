@@ -1,0 +1,37 @@
+package registrar
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/meta"
+)
+
+// RemoveServer takes a server out of the list, which this one leads, and gives its copies to others. [JC-37]
+func (r *Registrar) RemoveServer(leaves func(server string) bool) *api.Error {
+	i := slices.IndexFunc(r.Site.State().Members, leaves)
+	if i < 0 {
+		return api.ErrClusterServerNotMember
+	}
+	if err := r.Site.Remove(r.Site.State().Members[i]); err != nil {
+		return api.ErrClusterNotAvail
+	}
+	r.changes.Lock()
+	defer r.changes.Unlock()
+	for k, l := range r.Streams.All() {
+		if l.Group == "" || !slices.ContainsFunc(l.Members, leaves) {
+			continue
+		}
+		servers, err := r.Placer.PlaceWithout(r.Site.State(), l, "", leaves)
+		if err != nil {
+			r.Log.Warnf("JetStream stream '%s > %s' has a copy less: %v", k.Account, k.Stream, err)
+			continue
+		}
+		entry := *l.Stream
+		entry.Members, entry.Revision = servers, l.Revision+1
+		if err := r.changeError(r.Site.Change(func(l *meta.List) error { return l.Put(k, &entry) })); err != nil {
+			return err
+		}
+	}
+	return nil
+}
