@@ -212,6 +212,15 @@ func (t *tenant) setAsideCopy(s *stream.Stream) error {
 
 // growToGroup makes a stream with one copy the first member of its group. change is held.
 func (t *tenant) growToGroup(s *stream.Stream, l *meta.Listing) error {
+	var lost error
+	failed := s.Call(func() {
+		for _, c := range s.VisibleConsumers() {
+			lost = errors.Join(lost, c.StoreState())
+		}
+	})
+	if lost = errors.Join(lost, failed); lost != nil {
+		t.engine.log.Warnf("JetStream stream '%s > %s': keep the consumers that are in memory: %v", t.name, s.Name, lost)
+	}
 	if err := t.closeStream(s); err != nil {
 		return err
 	}

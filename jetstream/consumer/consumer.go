@@ -33,6 +33,7 @@ type Consumer struct {
 	last    lastOnes
 	pending pendingCount
 	closed  bool
+	stored  bool // the state is in the stream's store in spite of mem_storage
 
 	// Runnable is set by the stream while the consumer is in its list of those to run.
 	Runnable bool
@@ -85,7 +86,7 @@ func (c *Consumer) resumeFromState() {
 
 // openState opens the state: with the stream's messages, or in memory.
 func (c *Consumer) openState() (err error) {
-	if c.cfg.MemoryStorage && c.env.Dir != "" {
+	if c.IsVolatile() {
 		c.state = memory.NewConsumer(c.name)
 		return nil
 	}

@@ -9,7 +9,26 @@ import (
 
 // Meta returns what is stored about the consumer.
 func (c *Consumer) Meta() *layout.ConsumerMeta {
-	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.start, Resume: c.resume, Config: c.cfg}
+	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.start, Resume: c.resume, Config: c.cfg, Stored: c.stored}
+}
+
+// IsVolatile reports whether the consumer is in memory while its stream is on disk. On a stream with
+// several copies mem_storage does not have that effect: the next leader needs the consumer. [JC-52]
+func (c *Consumer) IsVolatile() bool { return c.cfg.MemoryStorage && c.env.Dir != "" && !c.stored }
+
+// StoreState puts a volatile consumer into the store of its stream, which is about to get copies.
+func (c *Consumer) StoreState() error {
+	if !c.IsVolatile() {
+		return nil
+	}
+	state, err := c.env.Messages.Consumer(c.name)
+	if err != nil {
+		return err
+	}
+	was := c.state.State().Clone()
+	c.state, c.stored = state, true
+	c.propose(Change{Kind: Reset, State: &was})
+	return c.saveMeta()
 }
 
 // RemoveMeta removes what is stored about the consumer.
@@ -21,13 +40,13 @@ func (c *Consumer) RemoveMeta() {
 
 // survivesRestart reports whether the consumer survives a restart.
 func (c *Consumer) survivesRestart() bool {
-	return c.env.Dir != "" && !c.cfg.MemoryStorage && !c.cfg.Direct
+	return c.env.Dir != "" && !c.IsVolatile() && !c.cfg.Direct
 }
 
 // leavesNote reports whether an in-memory consumer saves its metadata anyway, so that after a
 // restart its interest stream releases the messages that it retained.
 func (c *Consumer) leavesNote() bool {
-	return c.env.Dir != "" && c.cfg.MemoryStorage && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
+	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
 
 // saveMeta saves the consumer's metadata, if it needs any on disk.

@@ -14,7 +14,7 @@ import (
 
 // New creates a consumer.
 func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC()}
+	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stored: env.Copied && cfg.MemoryStorage && !cfg.Direct}
 	c.start = c.startOf(cfg, &c.resume)
 	if err := c.prepare(cfg); err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 
 // Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: meta.Start, resume: meta.Resume}
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: meta.Start, resume: meta.Resume, stored: meta.Stored}
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}

@@ -70,6 +70,7 @@ type Env struct {
 	Log      core.Logger
 	FS       vfs.FS
 	Dir      string // the stream's folder, "" if it is in memory
+	Copied   bool   // other servers have copies of the stream
 	Interest *Interest
 	Traced   bool // lifecycle tracing is on, see package lifecycle
 

@@ -264,6 +264,8 @@ type ConsumerMeta struct {
 	Start   uint64              `json:"start"`
 	Resume  uint64              `json:"resume,omitempty"`
 	Config  *api.ConsumerConfig `json:"config"`
+	// Stored is set if a consumer with mem_storage has its state in the stream's store, which all copies have.
+	Stored bool `json:"stored,omitempty"`
 }
 
 // ConsumerFile names the file of a consumer in a folder. Where the file system takes the

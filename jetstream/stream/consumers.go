@@ -86,7 +86,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 		return
 	}
 	c.RemoveMeta()
-	if s.Dir == "" || !c.Config().MemoryStorage {
+	if !c.IsVolatile() {
 		s.forgetState(c.Name())
 		s.must = true
 	}

@@ -92,7 +92,7 @@ func (s *Stream) recoverConsumer(dir, fileName string) error {
 	if err := json.Unmarshal(m.Data, &meta); err != nil {
 		return err
 	}
-	if meta.Config != nil && meta.Config.MemoryStorage && path.Base(dir) == layout.PassingDir {
+	if meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(dir) == layout.PassingDir {
 		return errInMemory
 	}
 	if meta.Config == nil || layout.FileName(meta.Name) != fileName && layout.DistinctFileName(meta.Name) != fileName {
