@@ -127,26 +127,12 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	if err := t.enlist(s, rs.config); err != nil {
 		return errors.Join(err, rs.undo(s))
 	}
-	if err := s.Save(rs.config); err != nil {
-		return errors.Join(err, rs.undo(s))
-	}
-	if s.Dir != "" {
-		if err := metafile.Remove(rs.engine.opts.FS, s.Dir, layout.RestoringFile); err != nil {
-			rs.engine.log.Warnf("JetStream stream '%s > %s': %v", t.name, s.Name, err)
-		}
-	}
-	s.Start()
-	if err := s.Serve(); err != nil {
+	if err := rs.serve(s); err != nil {
 		return err
 	}
-	t.registerStream(s)
-	if err := s.Call(s.Resume); err != nil {
-		return err
-	}
-	s.CopyOrigins()
-	if next := *s.Config(); rs.copies > 1 && s.Dir != "" && t.engine.shared.Load() != nil {
+	if next := *s.Config(); rs.copies > 1 && t.engine.shared.Load() != nil {
 		next.Replicas = rs.copies
-		if err := t.changeStream(s, &next); err != nil {
+		if err := t.retryOnDisk(&s, func() *api.Error { return t.changeStream(s, &next) }); err != nil {
 			t.engine.log.Warnf("JetStream stream '%s > %s' was restored with one copy: %v", t.name, name, err)
 		}
 	}
@@ -202,4 +188,27 @@ func (rs *restore) markIncomplete(s *stream.Stream) error {
 		return nil
 	}
 	return metafile.Write(rs.engine.opts.FS, s.Dir, layout.RestoringFile, nil)
+}
+
+// serve saves and starts a stream that has all its messages. t.change is held.
+func (rs *restore) serve(s *stream.Stream) error {
+	t := rs.tenant
+	if err := s.Save(rs.config); err != nil {
+		return errors.Join(err, rs.undo(s))
+	}
+	if s.Dir != "" {
+		if err := metafile.Remove(rs.engine.opts.FS, s.Dir, layout.RestoringFile); err != nil {
+			rs.engine.log.Warnf("JetStream stream '%s > %s': %v", t.name, s.Name, err)
+		}
+	}
+	s.Start()
+	if err := s.Serve(); err != nil {
+		return err
+	}
+	t.registerStream(s)
+	if err := s.Call(s.Resume); err != nil {
+		return err
+	}
+	s.CopyOrigins()
+	return nil
 }

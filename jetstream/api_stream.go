@@ -212,7 +212,7 @@ func updateStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if err := t.changeStream(s, &q.StreamConfig); err != nil {
+	if err := t.retryOnDisk(&s, func() *api.Error { return t.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err
 	}
 	err = s.Describe(&a.StreamInfo, nil, nil)

@@ -40,7 +40,7 @@ func (t *tenant) enlistOn(s *stream.Stream, l *meta.Listing, c *api.StreamConfig
 	if entry.Group == "" && !slices.Equal(servers, l.Members) {
 		messages, ok := s.Messages.(*file.Store)
 		if !ok {
-			return api.ErrStreamUpdate.With("a memory stream cannot get more copies, or move")
+			return errNeedsFolder
 		}
 		// A name of its own: somebody may still have the group that there was before.
 		entry.Group, entry.Identity, entry.Holder = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), t.engine.opts.ServerName
@@ -112,7 +112,9 @@ func removePeer(r *request, a *api.SuccessResponse) *api.Error {
 	defer t.change.Unlock()
 	servers, err := sh.placer.PlaceWithout(sh.site.State(), l, sh.engine.opts.ClusterName, cluster.MatchServer(&q))
 	if err == nil {
-		err = t.enlistOn(s, l, s.Config(), servers, &meta.Origin{Members: l.Members, Placement: s.Config().Placement})
+		err = t.retryOnDisk(&s, func() *api.Error {
+			return t.enlistOn(s, l, s.Config(), servers, &meta.Origin{Members: l.Members, Placement: s.Config().Placement})
+		})
 	}
 	a.Success = err == nil
 	return err

@@ -340,14 +340,22 @@ func (sh *sharing) serveHeldStreams(leader string) {
 
 // closeStream ends a stream and leaves all of it on disk.
 func (t *tenant) closeStream(s *stream.Stream) error {
+	t.stopStream(s)
+	return s.Messages.Close()
+}
+
+// stopStream ends a stream and leaves its store open.
+func (t *tenant) stopStream(s *stream.Stream) {
 	t.leaveGroup(s, false)
 	s.StopOrigins()
 	s.StopServing()
 	s.EndPulls()
 	s.Stop()
+	for _, c := range s.SortedConsumers() {
+		c.Close() // other servers would go on sending pulls here
+	}
 	s.ReturnQuota()
 	t.mu.Lock()
 	delete(t.streams, s.Name)
 	t.mu.Unlock()
-	return s.Messages.Close()
 }

@@ -79,3 +79,6 @@ func (s *Stream) CommitRestored() error {
 	s.countUsage()
 	return nil
 }
+
+// RestoreIDs takes over the message ids of a stream that has stopped.
+func (s *Stream) RestoreIDs(from *Stream) { s.dedupe.RememberAll(from.dedupe.Rows()) }
