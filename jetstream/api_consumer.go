@@ -61,7 +61,8 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	cfg := &q.Config
 	feeding := prepareFeed(s, q)
-	env := api.ConsumerEnv{Stream: s.Config(), MaxAckPending: t.MaxAckPending(), MaxBatch: t.engine.opts.Limits.MaxRequestBatch}
+	limits, _ := t.limitsOf(s.Config().Replicas)
+	env := api.ConsumerEnv{Stream: s.Config(), MaxAckPending: t.MaxAckPending(s.Config()), MaxBatch: t.engine.opts.Limits.MaxRequestBatch}
 	if old := s.Consumer(q.Name); old != nil {
 		env.Stays = old.Config().InactiveThreshold == 0
 	}
@@ -84,7 +85,7 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	if q.Action == api.UpdateOnly {
 		return nil, api.ErrConsumerDoesNotExist
 	}
-	if err := t.admitConsumer(s, cfg, t.limit().MaxConsumers); err != nil {
+	if err := t.admitConsumer(s, cfg, limits.MaxConsumers); err != nil {
 		return nil, err
 	}
 	if err := api.CheckConsumerNameLength(q.Name); err != nil {
@@ -105,8 +106,9 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 }
 
 // MaxAckPending implements Host.
-func (t *tenant) MaxAckPending() int {
-	server, account := t.engine.opts.Limits.MaxAckPending, t.limit().MaxAckPending
+func (t *tenant) MaxAckPending(c *api.StreamConfig) int {
+	l, _ := t.limitsOf(c.Replicas)
+	server, account := t.engine.opts.Limits.MaxAckPending, l.MaxAckPending
 	if server <= 0 || account > 0 && account < server {
 		return max(account, 0)
 	}

@@ -40,7 +40,7 @@ func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
 	copies := q.Config.Replicas
 	q.Config.Replicas = 1 // until the restore is complete
 	sealed := q.Config.Sealed
-	if err := q.Config.Prepare(t.env(), false); err != nil {
+	if err := q.Config.Prepare(t.env(1), false); err != nil {
 		return err
 	}
 	q.Config.Sealed = sealed

@@ -12,10 +12,11 @@ import (
 )
 
 // env returns the context in which stream configurations are validated.
-func (t *tenant) env() *api.StreamEnv {
+func (t *tenant) env(replicas int) *api.StreamEnv {
+	account, _ := t.limitsOf(replicas)
 	limit := t.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
-		Account: t.limit(), MaxDuplicate: limit, MaxPayload: t.engine.opts.MaxPayload,
+		Account: account, MaxDuplicate: limit, MaxPayload: t.engine.opts.MaxPayload,
 		Origin: t.findConfig,
 	}
 }
@@ -76,7 +77,7 @@ func (t *tenant) findOrAddStream(q *api.StreamRequest, servers []string) (s *str
 			return nil, false, err
 		}
 	}
-	if err := q.Prepare(t.env(), q.Pedantic); err != nil {
+	if err := q.Prepare(t.env(q.Replicas), q.Pedantic); err != nil {
 		return nil, false, err
 	}
 	if q.Replicas > 1 && t.engine.shared.Load() == nil {
@@ -119,7 +120,12 @@ func (t *tenant) admitBytes(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := t.accounting()
 	more := by.Reserved(c) - by.Reserved(old)
-	l, _, err := t.tier(c.Replicas)
+	l, streams, err := t.tier(c.Replicas)
+	if old.Name != "" && !by.Together(c, old) && err == nil { // it comes from another tier
+		if more = by.Reserved(c); l.MaxStreams > 0 && streams >= l.MaxStreams {
+			return api.ErrMaximumStreamsLimit
+		}
+	}
 	if here <= 0 && more <= 0 || err != nil {
 		return err
 	}
@@ -202,7 +208,7 @@ func updateStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	t := r.tenant
 	t.change.Lock()
 	defer t.change.Unlock()
-	if err := q.Prepare(t.env(), q.Pedantic); err != nil {
+	if err := q.Prepare(t.env(q.Replicas), q.Pedantic); err != nil {
 		return err
 	}
 	if q.Name != r.tokens[2] {
@@ -245,7 +251,7 @@ func (t *tenant) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Err
 	if err := t.admitBytes(next, old); err != nil {
 		return err
 	}
-	if l := t.limit(); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
+	if l, _ := t.limitsOf(next.Replicas); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
 		return api.ErrMaximumConsumersLimit
 	}
 	if err := t.enlistMoved(s, next); err != nil {

@@ -87,7 +87,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 
 // detail returns one account of the page.
 func (t *tenant) detail(o api.JszOptions) *api.AccountDetail {
-	u := t.usageHere()
+	u := t.usageHere(0)
 	d := &api.AccountDetail{Name: t.account.DisplayName(), ID: t.name, ServerStats: api.ServerStats{
 		Memory: u.Memory, Storage: u.Storage, ReservedMemory: u.ReservedMemory, ReservedStorage: u.ReservedStorage,
 		API: api.Stats{Level: api.Level, Total: t.apiTotal.Load(), Errors: t.apiErrors.Load()},

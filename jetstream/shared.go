@@ -56,7 +56,6 @@ type sharing struct {
 const (
 	callServe    = "serve"    // a call of the API: forwarded
 	callDescribe = "describe" // about streams: describeQuestion
-	callUsage    = "usage"    // of an account: its name
 )
 
 // startSharing joins the other servers, or begins to wait for them.
@@ -138,7 +137,7 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 		return nil, sh.list.Answer(c)
 	case callDescribe:
 		return answerWith(c, func(q *describeQuestion) (any, *api.Error) { return sh.describe(q), nil })
-	case callUsage:
+	case peers.CallUsage:
 		return answerWith(c, func(account *string) (any, *api.Error) { return sh.usage(*account), nil })
 	case regroup.Call:
 		return sh.regroup.Answer(c)
@@ -191,7 +190,7 @@ func (sh *sharing) upkeep() {
 		case <-tick.C:
 			stored := make(map[string]peers.Stored)
 			for _, t := range sh.engine.tenantList() {
-				stored[t.name] = peers.Stored{t.memory.Load(), t.disk.Load()}
+				t.used.Report(stored, t.name, t.accounting().Tiers)
 			}
 			sh.elsewhere.Publish(sh.peers, stored)
 			sh.engine.listProblems() // notes when there was a leader

@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
@@ -241,42 +242,21 @@ func (t *tenant) listAll(names []string) (list []*api.StreamInfo, missing []stri
 	return list, missing
 }
 
-// use is what a server has stored for an account.
-type use struct {
-	Memory    uint64 `json:"memory"`
-	Storage   uint64 `json:"storage"`
-	Consumers int    `json:"consumers"`
-	Calls     uint64 `json:"calls"`
-	Errors    uint64 `json:"errors"`
+// usage returns what this server has stored for an account.
+func (sh *sharing) usage(account string) (u peers.Usage) {
+	if t := sh.engine.tenant(account); t != nil {
+		u.Usage = t.usageHere(0)
+		for tier := 1; tier <= api.MaxReplicas && t.accounting().Tiers; tier++ {
+			u.Tiers = append(u.Tiers, t.usageHere(tier))
+		}
+	}
+	return u
 }
 
-func (sh *sharing) usage(account string) (u use) {
-	t := sh.engine.tenant(account)
-	if t == nil {
-		return u
+// usageElsewhere adds up what other servers have stored for the account, by tier.
+func (t *tenant) usageElsewhere() (sums peers.UsageByTier) {
+	if sh := t.engine.shared.Load(); sh != nil {
+		return sh.peers.AskUsage(sh.site.State().Others(sh.engine.opts.ServerName), t.name)
 	}
-	own := t.usageHere()
-	return use{own.Memory, own.Storage, own.Consumers, t.apiTotal.Load(), t.apiErrors.Load()}
-}
-
-// usageElsewhere adds up what other servers have stored for the account.
-func (t *tenant) usageElsewhere() (all use) {
-	sh := t.engine.shared.Load()
-	if sh == nil {
-		return all
-	}
-	var mu sync.Mutex
-	sh.peers.AskAll(sh.site.State().Others(sh.engine.opts.ServerName), func(server string) error {
-		var u use
-		err := sh.peers.Ask(server, callUsage, t.name, &u, nil)
-		mu.Lock()
-		defer mu.Unlock()
-		all.Memory += u.Memory
-		all.Storage += u.Storage
-		all.Consumers += u.Consumers
-		all.Calls += u.Calls
-		all.Errors += u.Errors
-		return err
-	})
-	return all
+	return sums
 }

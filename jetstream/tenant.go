@@ -14,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/origin"
+	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -29,7 +30,7 @@ type tenant struct {
 	findDir sync.Once // finds dir
 	dir     string    // of its file streams; use folder
 
-	memory, disk        atomic.Int64 // bytes in use
+	used                peers.Meter
 	apiTotal, apiErrors atomic.Uint64
 
 	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
@@ -40,7 +41,7 @@ type tenant struct {
 
 	mu      sync.RWMutex // guards the fields below
 	limits  api.AccountLimits
-	tiers   Tiers // nil for none; limits are those of ownTier otherwise
+	tiers   Tiers // nil for none; limits are those of R1 otherwise
 	streams map[string]*stream.Stream
 	offline map[string]string // streams that are not served, and why
 	foreign []string          // what is in the account's folder and not midge's, and why it is left alone
@@ -63,13 +64,6 @@ func newTenant(e *Engine, acc *core.Account) *tenant {
 		Readers: origin.NewReaders(acc, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), Folder: t.folder}),
 	}
 	return t
-}
-
-// limit returns the limits in force.
-func (t *tenant) limit() api.AccountLimits {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.limits
 }
 
 // stream finds a stream, nil if there is none.
@@ -108,49 +102,33 @@ func (t *tenant) anyStream(f func(s *stream.Stream) bool) bool {
 }
 
 // AddUsage implements stream.Host.
-func (t *tenant) AddUsage(s api.Storage, by int64) {
-	if s == api.MemoryStorage {
-		t.memory.Add(by)
+func (t *tenant) AddUsage(c *api.StreamConfig, by int64) {
+	t.used.Add(c, by)
+	if c.Storage == api.MemoryStorage {
 		t.engine.memory.Add(by)
-		return
+	} else {
+		t.engine.disk.Add(by)
 	}
-	t.disk.Add(by)
-	t.engine.disk.Add(by)
 }
 
-// stored returns how many bytes the account has on all servers.
-func (t *tenant) stored(kind api.Storage) int64 {
-	n, i := t.disk.Load(), 1
-	if kind == api.MemoryStorage {
-		n, i = t.memory.Load(), 0
-	}
-	if sh := t.engine.shared.Load(); sh != nil {
-		n += sh.elsewhere.OfAccount(t.name)[i]
-	}
-	return n
-}
-
-// Refuses implements Host. [J-25]
-func (t *tenant) Refuses(s api.Storage, size int64) *api.Error {
-	if t.engine.isFull(s, size) {
+// Refuses implements stream.Host. In a tier a message counts once, whatever its number of copies. [J-25]
+// [JC-65]
+func (t *tenant) Refuses(c *api.StreamConfig, size int64) *api.Error {
+	if t.engine.isFull(c.Storage, size) {
 		return api.ErrInsufficientResources
 	}
-	if l := t.limit(); l.Bytes(s) >= 0 && t.stored(s)+size > l.Bytes(s) {
+	l, tier := t.limitsOf(c.Replicas)
+	if l.Bytes(c.Storage) < 0 {
+		return nil
+	}
+	stored := t.used.Here(tier).Of(c.Storage)
+	if sh := t.engine.shared.Load(); sh != nil {
+		stored = (stored + sh.elsewhere.OfAccount(t.name, tier).Of(c.Storage)) / int64(max(tier, 1))
+	}
+	if stored+size > l.Bytes(c.Storage) {
 		return api.ErrAccountResourcesExceeded
 	}
 	return nil
-}
-
-// reserved adds up what streams have reserved.
-func (t *tenant) reserved(s api.Storage) int64 {
-	n := int64(0)
-	t.eachConfig(func(c *api.StreamConfig) bool {
-		if c.Storage == s && c.MaxBytes > 0 {
-			n += c.MaxBytes
-		}
-		return true
-	})
-	return n
 }
 
 // reservedHere adds up what streams on this server have reserved.
@@ -191,29 +169,14 @@ func (t *tenant) stop() {
 	}
 }
 
-// usage returns what the account holds on all servers. [jetstream-api.md 4]
-func (t *tenant) usage() api.Usage {
-	u := t.usageHere()
-	if t.engine.shared.Load() == nil {
-		return u
-	}
-	other := t.usageElsewhere()
-	u.Memory, u.Storage, u.Consumers = u.Memory+other.Memory, u.Storage+other.Storage, u.Consumers+other.Consumers
-	u.ReservedMemory, u.ReservedStorage = uint64(t.reserved(api.MemoryStorage)), uint64(t.reserved(api.FileStorage))
-	u.Streams = 0
-	t.eachConfig(func(*api.StreamConfig) bool { u.Streams++; return true })
-	return u
-}
-
-// usageHere returns what the account holds on this server.
-func (t *tenant) usageHere() api.Usage {
-	u := api.Usage{
-		Memory: uint64(max(t.memory.Load(), 0)), Storage: uint64(max(t.disk.Load(), 0)), Limits: t.limit(),
-		ReservedMemory: uint64(t.reservedHere(api.MemoryStorage)), ReservedStorage: uint64(t.reservedHere(api.FileStorage)),
-	}
+// usageHere returns what the account holds on this server in a tier, or in all for tier 0.
+func (t *tenant) usageHere(tier int) api.Usage {
+	stored := t.used.Here(tier)
+	u := api.Usage{Memory: uint64(max(stored.Of(api.MemoryStorage), 0)), Storage: uint64(max(stored.Of(api.FileStorage), 0))}
 	for _, s := range t.list() {
-		u.Streams++
-		u.Consumers += s.NumVisible()
+		if u.AddStream(s.Config(), tier) {
+			u.Consumers += s.NumVisible()
+		}
 	}
 	return u
 }

@@ -1,9 +1,6 @@
 package jetstream
 
 import (
-	"maps"
-	"strconv"
-
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -11,17 +8,13 @@ import (
 // [J-124]
 type Tiers map[string]api.AccountLimits
 
-// ownTier is that of a stream with a single replica: there are no others on this
-// server.
-const ownTier = "R1"
-
 // setLimits sets what the account may store; tiers may be nil.
 func (t *tenant) setLimits(l api.AccountLimits, tiers Tiers) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.limits, t.tiers = l, tiers
 	if tiers != nil {
-		t.limits = tiers[ownTier]
+		t.limits = tiers[api.TierName(1)]
 	}
 }
 
@@ -40,11 +33,24 @@ func (t *tenant) tier(replicas int) (l api.AccountLimits, streams int, err *api.
 	if t.tiers == nil {
 		return t.limits, streams, nil
 	}
-	l, found := t.tiers["R"+strconv.Itoa(max(replicas, 1))]
+	l, found := t.tiers[api.TierName(replicas)]
 	if !found {
 		return l, 0, api.ErrNoLimits
 	}
 	return l, streams, nil
+}
+
+// limitsOf returns the limits for a stream that exists, and their tier: 0 for those of the whole account.
+func (t *tenant) limitsOf(replicas int) (l api.AccountLimits, tier int) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if t.tiers == nil {
+		return t.limits, 0
+	}
+	if l, found := t.tiers[api.TierName(replicas)]; found {
+		return l, max(replicas, 1)
+	}
+	return t.limits, 0
 }
 
 func (t *tenant) accounting() api.Accounting {
@@ -54,23 +60,31 @@ func (t *tenant) accounting() api.Accounting {
 }
 
 // usageByTier returns the account's usage in total and by tier; tiers is nil if it has none.
-// [jetstream-api.md 4]
+// [jetstream-api.md 4] [JC-60] [JC-65]
 func (t *tenant) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
-	all = t.usage()
+	others := t.usageElsewhere()
+	sum := func(tier int) api.Usage {
+		here, there := t.usageHere(tier), others[tier]
+		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}
+		t.eachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
+		return u
+	}
+	all = sum(0)
 	t.mu.RLock()
-	limits := maps.Clone(t.tiers)
+	whole, limits := t.limits, t.tiers
 	t.mu.RUnlock()
 	if limits == nil {
+		all.Limits = whole
 		return all, nil
 	}
 	tiers = make(map[string]api.Usage, len(limits))
 	for name, l := range limits {
-		u := api.Usage{Limits: l}
-		if name == ownTier {
-			u = all
+		var u api.Usage
+		if tier := api.ParseTier(name); tier > 0 {
+			u = sum(tier)
 		}
+		u.Limits = l
 		tiers[name] = u
 	}
-	all.Limits = api.AccountLimits{}
 	return all, tiers
 }

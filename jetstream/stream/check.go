@@ -86,12 +86,12 @@ func (s *Stream) admit(p *publication) *refusal {
 // checkRoom adds a message to this turn's usage, or returns the server or account limit that it
 // would exceed. [J-25]
 func (s *Stream) checkRoom(p *publication) *api.Error {
-	kind, size := s.Config().Storage, int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
-	why := s.Env.Host.Refuses(kind, s.uncounted+size)
+	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
+	why := s.Env.Host.Refuses(cfg, s.uncounted+size)
 	if why != nil && s.staged == nil { // checkBatch has just counted
 		s.appendAccepted()
 		s.countUsage() // the append may have evicted messages
-		why = s.Env.Host.Refuses(kind, size)
+		why = s.Env.Host.Refuses(cfg, size)
 	}
 	if why == nil {
 		s.uncounted += size

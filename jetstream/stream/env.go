@@ -27,15 +27,15 @@ type Env struct {
 // Host is what streams need from their account: storage limits and direct gets.
 type Host interface {
 	// AddUsage adds by bytes, which may be negative, to the account's usage.
-	AddUsage(kind api.Storage, by int64)
+	AddUsage(c *api.StreamConfig, by int64)
 	// Refuses returns an error if size more bytes would exceed a server or account limit.
-	Refuses(kind api.Storage, size int64) *api.Error
+	Refuses(c *api.StreamConfig, size int64) *api.Error
 	// NoteRefused notes why a message was not stored.
 	NoteRefused(why error)
 	// FreeReserve makes room on a full disk, once, and reports whether it did.
 	FreeReserve() bool
 	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
-	MaxAckPending() int
+	MaxAckPending(c *api.StreamConfig) int
 	// AnswerDirect answers direct gets of a stream's messages, under its own name or that
 	// of its origin, until the subscriptions end.
 	AnswerDirect(s *Stream, name string) ([]*core.Subscription, error)

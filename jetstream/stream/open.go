@@ -50,7 +50,7 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 	s.consumerEnv = consumer.Env{
 		Stream: s.Name, Created: s.Created, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, FS: s.Env.FS, Dir: s.Dir,
 		Interest: s.Env.Interest, Traced: s.Env.Lifecycle, Domain: s.Env.Domain, FullAddresses: s.Env.FullAddresses, MaxPayload: s.Env.MaxPayload,
-		MaxAckPending: s.Env.Host.MaxAckPending, Copied: s.Copied,
+		MaxAckPending: func() int { return s.Env.Host.MaxAckPending(s.Config()) }, Copied: s.Copied,
 	}
 	s.originEnv = origin.Env{Stream: s.Name, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, Domain: s.Env.Domain, Readers: s.Env.Readers, InMemory: s.Dir == ""}
 	s.log = entry.Local{Messages: st}
@@ -103,6 +103,10 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 			return err
 		}
 		s.republish = rp
+	}
+	if used := s.used.Load(); cfg.Replicas != s.Config().Replicas { // another tier counts it
+		s.Env.Host.AddUsage(s.Config(), -used)
+		s.Env.Host.AddUsage(cfg, used)
 	}
 	s.dedupe.Window = cfg.Duplicates
 	s.config.Store(cfg)

@@ -358,7 +358,7 @@ func (s *Stream) countUsage() {
 	s.uncounted = 0
 	n := int64(s.Messages.State().Bytes)
 	if by := n - s.used.Swap(n); by != 0 {
-		s.Env.Host.AddUsage(s.Config().Storage, by)
+		s.Env.Host.AddUsage(s.Config(), by)
 	}
 }
 
@@ -430,4 +430,4 @@ func (s *Stream) Now() int64 { return s.clock.Now() }
 func (s *Stream) Quit() <-chan struct{} { return s.quit }
 
 // ReturnQuota subtracts the stream's bytes from the account's usage.
-func (s *Stream) ReturnQuota() { s.Env.Host.AddUsage(s.Config().Storage, -s.used.Swap(0)) }
+func (s *Stream) ReturnQuota() { s.Env.Host.AddUsage(s.Config(), -s.used.Swap(0)) }

@@ -112,7 +112,7 @@ func (r *restore) addMessage(m *store.Record) error {
 		return fmt.Errorf("message %d: %w", m.Seq, backup.ErrMalformed)
 	}
 	size := int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
-	if r.stream.Env.Host.Refuses(r.config.Storage, size) != nil {
+	if r.stream.Env.Host.Refuses(r.config, size) != nil {
 		return api.ErrStorageResourcesExceeded
 	}
 	r.sources.noteMessage(m)
