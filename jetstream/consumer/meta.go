@@ -31,6 +31,19 @@ func (c *Consumer) StoreState() error {
 	return c.saveMeta()
 }
 
+// FitReplicas lowers the consumer's num_replicas to that of its stream. On interest and work queue streams,
+// which allow no other number, it raises it too. [JC-33]
+func (c *Consumer) FitReplicas(stream *api.StreamConfig) error {
+	fits := c.cfg.Replicas == stream.Replicas || c.cfg.Replicas < stream.Replicas && stream.Retention == api.LimitsRetention
+	if c.cfg.Replicas == 0 || fits {
+		return nil
+	}
+	next := *c.cfg
+	next.Replicas = stream.Replicas
+	c.cfg = &next
+	return c.saveMeta()
+}
+
 // RemoveMeta removes what is stored about the consumer.
 func (c *Consumer) RemoveMeta() {
 	if c.survivesRestart() || c.leavesNote() {

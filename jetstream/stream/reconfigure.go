@@ -24,6 +24,9 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	if s.isShared() {
 		s.notes = append(s.notes, entry.Note{Kind: entry.Config, Config: next})
 	}
+	for _, c := range s.consumers {
+		s.logFailure(c.FitReplicas(next))
+	}
 	before := s.Messages.State()
 	if err := s.change().SetLimits(layout.LimitsOf(next)); err != nil {
 		return api.ErrStreamUpdate.With(err)
