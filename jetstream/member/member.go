@@ -387,16 +387,19 @@ func (m *Member) Maintain() {
 
 // answerDirect has a copy that has everything answer direct gets.
 func (m *Member) answerDirect() {
-	if m.answering.Load() {
+	if !m.answering.Load() {
+		m.opt.Groups.Enqueue(func() { m.beginAnswering(false) })
+	}
+}
+
+// beginAnswering has a follower answer direct gets if it is current or has just led, on the goroutine of
+// the groups. [JC-46]
+func (m *Member) beginAnswering(led bool) {
+	if m.group == nil || m.term != 0 || !led && !m.group.Current() {
 		return
 	}
-	m.opt.Groups.Enqueue(func() {
-		if m.group == nil || m.term != 0 || !m.group.Current() {
-			return
-		}
-		m.answering.Store(true)
-		m.runInTurn(false, m.copy.AnswerDirect)
-	})
+	m.answering.Store(true)
+	m.runInTurn(false, m.copy.AnswerDirect)
 }
 
 // ServeHeld has the stream serve, if that was held up and need not be any more.
@@ -443,6 +446,7 @@ func (m *Member) isIncomplete() bool {
 func (m *Member) Follow(leader string) {
 	if m.term != 0 {
 		m.answering.Store(false)
+		m.opt.Groups.Enqueue(func() { m.beginAnswering(true) }) // nobody may be left to say that it is current
 	}
 	m.term = 0
 	m.held.Store(false)
