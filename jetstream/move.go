@@ -110,7 +110,7 @@ func removePeer(r *request, a *api.SuccessResponse) *api.Error {
 	}
 	t.change.Lock()
 	defer t.change.Unlock()
-	servers, err := sh.placer.PlaceWithout(sh.site.State(), l, sh.engine.opts.ClusterName, cluster.MatchServer(&q))
+	servers, err := sh.placer.PlaceWithout(sh.site.State(), l, cluster.MatchServer(&q))
 	if err == nil {
 		err = t.retryOnDisk(&s, func() *api.Error {
 			return t.enlistOn(s, l, s.Config(), servers, &meta.Origin{Members: l.Members, Placement: s.Config().Placement})

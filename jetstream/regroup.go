@@ -86,7 +86,7 @@ func (t *tenant) settleFormer(m *member.Member) {
 	}
 	entry := *l.Stream
 	if len(l.Members) < l.Settings.Replicas {
-		if servers, err := sh.placer.PlaceWithout(sh.site.State(), l, sh.engine.opts.ClusterName, func(string) bool { return false }); err == nil {
+		if servers, err := sh.placer.PlaceWithout(sh.site.State(), l, func(string) bool { return false }); err == nil {
 			entry.Members = servers
 		}
 	}

@@ -192,6 +192,7 @@ func (sh *sharing) upkeep() {
 			for _, t := range sh.engine.tenantList() {
 				t.used.Report(stored, t.name, t.accounting().Tiers)
 			}
+			sh.placer.Remember(sh.site.State())
 			sh.elsewhere.Publish(sh.peers, stored)
 			sh.engine.listProblems() // notes when there was a leader
 			for _, m := range sh.copies.All() {

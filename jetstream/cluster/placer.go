@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -15,8 +16,9 @@ import (
 // Placer chooses the servers for new streams. It knows of those that are being made, which the list
 // does not have yet. Any goroutine may use it.
 type Placer struct {
-	mu     sync.Mutex // guards the field below
+	mu     sync.Mutex // guards the fields below
 	placed map[meta.Key]placement
+	known  map[string]Place // by server, as it was heard last
 }
 
 // placement is where a stream is being made.
@@ -164,16 +166,47 @@ func (s *State) Successor(copies []quorum.Copy, q *api.StepDownRequest) (best st
 	return best
 }
 
-// PlaceWithout returns the servers that shall have a stream when some are to have it no more. Where nobody else
-// can have it, it stays. [JC-36]
-func (p *Placer) PlaceWithout(st *State, l *meta.Listing, cluster string, leaves func(server string) bool) ([]string, *api.Error) {
-	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return leaves(x.Name) })
+// PlaceWithout returns the servers that shall have a stream when some are to have it no more. They are in
+// the cluster that it is in; where nobody else there can have it, it stays. [JC-35] [JC-36]
+func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server string) bool) ([]string, *api.Error) {
+	cluster := p.ClusterOf(st, l.Members)
+	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
 	stay := slices.DeleteFunc(slices.Clone(l.Members), leaves)
-	chosen, err := meta.Place(servers, &meta.Request{Config: l.Settings, Cluster: cluster, Has: stay})
+	chosen, err := meta.Place(servers, &meta.Request{Config: l.Settings, Has: stay})
 	if err != nil {
 		return nil, api.ErrPeerRemap
 	}
 	return chosen, nil
+}
+
+// Remember notes where the servers are, for when they are away.
+func (p *Placer) Remember(st *State) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rememberLocked(st)
+}
+
+func (p *Placer) rememberLocked(st *State) {
+	if p.known == nil {
+		p.known = make(map[string]Place)
+	}
+	maps.DeleteFunc(p.known, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
+	for _, m := range st.Present {
+		p.known[m.Server] = m.Place
+	}
+}
+
+// ClusterOf returns the cluster of the servers that have a stream, "" if none of them was heard.
+func (p *Placer) ClusterOf(st *State, servers []string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rememberLocked(st)
+	for _, server := range servers {
+		if place, ok := p.known[server]; ok {
+			return place.Cluster
+		}
+	}
+	return ""
 }
 
 // MatchServer returns a function that reports whether the request means a server.

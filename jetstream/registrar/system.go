@@ -22,7 +22,7 @@ func (r *Registrar) RemoveServer(leaves func(server string) bool) *api.Error {
 		if l.Group == "" || !slices.ContainsFunc(l.Members, leaves) {
 			continue
 		}
-		servers, err := r.Placer.PlaceWithout(r.Site.State(), l, "", leaves)
+		servers, err := r.Placer.PlaceWithout(r.Site.State(), l, leaves)
 		if err != nil {
 			r.Log.Warnf("JetStream stream '%s > %s' has a copy less: %v", k.Account, k.Stream, err)
 			continue
