@@ -395,8 +395,8 @@ func (sh *sharing) maintainCopy(m *member.Member) {
 		t.reopen(m.Stream)
 		return
 	}
-	if l != nil && l.Former != nil && m.Leadership().Leads && (l.Holder != "" || len(l.Members) < l.Settings.Replicas) {
-		t.settleFormer(m)
+	if l != nil && m.Leadership().Leads && (l.Former != nil && l.Holder != "" || len(l.Members) < l.Settings.Replicas) {
+		t.completeCopies(m)
 	}
 	if l == nil || l.Settings.Replicas > 1 || !m.Leadership().Leads || len(m.Copies()) > 0 {
 		return

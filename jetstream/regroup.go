@@ -74,10 +74,10 @@ func (sh *sharing) beginFormer(b *regroup.Beginning) error {
 	return err
 }
 
-// settleFormer maintains a former cluster's stream that this server leads. It adds copies on servers
-// that join later, and clears Holder once a second server has caught up, so that the group is never
-// founded again.
-func (t *tenant) settleFormer(m *member.Member) {
+// completeCopies gives the copies that a stream lacks to servers that have come since; this server
+// leads it. Of a former cluster's stream it notes that nobody begins the group again, once a second
+// copy has everything. [JC-37]
+func (t *tenant) completeCopies(m *member.Member) {
 	t.change.Lock()
 	defer t.change.Unlock()
 	sh, l := t.engine.shared.Load(), t.listing(m.Stream.Name)
@@ -90,7 +90,7 @@ func (t *tenant) settleFormer(m *member.Member) {
 			entry.Members = servers
 		}
 	}
-	if l.Holder != "" && slices.ContainsFunc(m.Copies(), func(c quorum.Copy) bool { return !c.Learns() }) && m.Stream.SaveGroup(l.Group) == nil {
+	if l.Former != nil && l.Holder != "" && slices.ContainsFunc(m.Copies(), func(c quorum.Copy) bool { return !c.Learns() }) && m.Stream.SaveGroup(l.Group) == nil {
 		entry.Holder = ""
 	}
 	if entry.Holder == l.Holder && len(entry.Members) == len(l.Members) {

@@ -7,13 +7,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/meta"
 )
 
-// RemoveServer takes a server out of the list, which this one leads, and gives its copies to others. [JC-37]
+// RemoveServer takes a server out of the list, which this one leads, and gives its copies to others.
+// A stream that has no other server to go to has a copy less until there is one. [JC-37]
 func (r *Registrar) RemoveServer(leaves func(server string) bool) *api.Error {
-	i := slices.IndexFunc(r.Site.State().Members, leaves)
+	members := r.Site.State().Members
+	i := slices.IndexFunc(members, leaves)
 	if i < 0 {
 		return api.ErrClusterServerNotMember
 	}
-	if err := r.Site.Remove(r.Site.State().Members[i]); err != nil {
+	if err := r.Site.Remove(members[i]); err != nil {
 		return api.ErrClusterNotAvail
 	}
 	r.changes.Lock()
@@ -24,7 +26,10 @@ func (r *Registrar) RemoveServer(leaves func(server string) bool) *api.Error {
 		}
 		servers, err := r.Placer.PlaceWithout(r.Site.State(), l, leaves)
 		if err != nil {
-			r.Log.Warnf("JetStream stream '%s > %s' has a copy less: %v", k.Account, k.Stream, err)
+			r.Log.Warnf("JetStream stream '%s > %s' has a copy less until another server can have it", k.Account, k.Stream)
+			servers = slices.DeleteFunc(slices.Clone(l.Members), leaves)
+		}
+		if len(servers) == 0 {
 			continue
 		}
 		entry := *l.Stream
