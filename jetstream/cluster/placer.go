@@ -44,11 +44,13 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 			delete(p.placed, old)
 		}
 	}
-	chosen, err := meta.Place(p.candidatesLocked(st), &meta.Request{Config: c, Cluster: near})
+	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.Request{Config: c, Cluster: near})
 	if err != nil {
 		return nil, err
 	}
 	slices.SortStableFunc(chosen, func(a, b string) int { return cmp.Compare(p.countLedLocked(st, a), p.countLedLocked(st, b)) })
+	first := slices.IndexFunc(chosen, st.IsPresent)
+	chosen[0], chosen[first] = chosen[first], chosen[0]
 	if p.placed == nil {
 		p.placed = make(map[meta.Key]placement)
 	}
@@ -65,10 +67,7 @@ func (p *Placer) Candidates(st *State) []meta.Server {
 
 func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	for _, m := range st.Present {
-		s := meta.Server{
-			Name: m.Server, Cluster: m.Place.Cluster, Tags: m.Place.Tags, UniqueTag: m.Place.UniqueTag,
-			Memory: m.Place.Memory, File: m.Place.File, Streams: m.Place.Streams,
-		}
+		s := m.Place.describe(m.Server)
 		for _, x := range p.placed {
 			if slices.Contains(x.servers, m.Server) {
 				s.Streams++
@@ -77,6 +76,24 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 		list = append(list, s)
 	}
 	return list
+}
+
+// listAbsentLocked returns the servers that keep the list and are away.
+func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
+	p.rememberLocked(st)
+	for server, place := range p.known {
+		if !st.IsPresent(server) {
+			s := place.describe(server)
+			s.Gone = true
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// describe returns a server as placement sees it.
+func (p *Place) describe(server string) meta.Server {
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams}
 }
 
 // countLedLocked returns how many streams with copies a server leads, or is about to.

@@ -20,7 +20,7 @@ type Server struct {
 	Memory, File int64
 	// Streams is how many copies it has.
 	Streams int
-	// Gone is set while it cannot be reached.
+	// Gone is set while it cannot be reached. It gets a copy only if there are too few others.
 	Gone bool
 }
 
@@ -120,15 +120,21 @@ func choose(servers []Server, cluster string, tags []string, r *Request) (chosen
 		}
 		if o := s.obstacle(tags, r); o != none {
 			why = max(why, o)
-		} else if !s.Gone || slices.Contains(r.Has, s.Name) {
+		} else {
 			fit = append(fit, s)
 		}
 	}
 	slices.SortFunc(fit, func(a, b *Server) int {
-		return cmp.Or(compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Gone, b.Gone), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
 	})
 	taken := make(map[string]bool) // unique tags
+	absent := 0
 	for _, s := range fit {
+		if s.Gone && !slices.Contains(r.Has, s.Name) {
+			if absent++; 2*absent >= r.Config.Replicas { // a majority has to be there
+				break
+			}
+		}
 		if s.UniqueTag != "" {
 			tag, ok := s.uniqueTag()
 			if !ok || taken[tag] {
