@@ -1,10 +1,12 @@
 package jetstream
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/meta"
@@ -93,31 +95,63 @@ func removePeer(r *request, a *api.SuccessResponse) *api.Error {
 	if sh == nil {
 		return api.ErrClusterRequired
 	}
-	var q api.PeerRequest
-	if err := api.DecodeOptional(r.payload, &q, false); err != nil {
+	q, err := api.ParsePeerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
 		return err
-	}
-	if q.Peer == "" && q.ID == "" {
-		return api.ErrBadRequest
 	}
 	s, err := r.stream(3)
 	if err != nil {
 		return err
 	}
 	l := t.listing(s.Name)
-	if l == nil || !slices.ContainsFunc(l.Members, cluster.MatchServer(&q)) {
+	if l == nil || !slices.ContainsFunc(l.Members, cluster.MatchServer(q)) {
 		return api.ErrClusterPeerNotMember
 	}
 	t.change.Lock()
 	defer t.change.Unlock()
-	servers, err := sh.placer.PlaceWithout(sh.site.State(), l, cluster.MatchServer(&q))
+	servers, err := sh.placer.PlaceWithout(sh.site.State(), l, cluster.MatchServer(q))
 	if err == nil {
-		err = t.retryOnDisk(&s, func() *api.Error {
-			return t.enlistOn(s, l, s.Config(), servers, &meta.Origin{Members: l.Members, Placement: s.Config().Placement})
-		})
+		err = t.moveTo(&s, l, servers)
 	}
 	a.Success = err == nil
 	return err
+}
+
+// moveTo has other servers get a stream, whose configuration stays. t.change is held.
+func (t *tenant) moveTo(s **stream.Stream, l *meta.Listing, servers []string) *api.Error {
+	from := &meta.Origin{Members: l.Members, Placement: l.Settings.Placement}
+	return t.retryOnDisk(s, func() *api.Error { return t.enlistOn(*s, l, (*s).Config(), servers, from) })
+}
+
+// moveStream answers ACCOUNT.STREAM.MOVE. [JC-39]
+func moveStream(r *request, a *api.StreamCreateResponse) *api.Error {
+	sh, t := r.engine.shared.Load(), r.tenant
+	var q api.MoveRequest
+	if err := r.decode(&q); err != nil && len(r.payload) > 0 {
+		return err
+	}
+	t.change.Lock()
+	defer t.change.Unlock()
+	s, err := r.stream(4)
+	l := sh.streams.Live(t.name, r.tokens[4])
+	switch {
+	case err != nil || l == nil:
+		return cmp.Or(err, api.ErrStreamNotFound)
+	case q.Domain != "" && q.Domain != r.engine.opts.Domain:
+		return api.ErrClusterServerNotMember
+	case t.isMoving(s, l):
+		return api.ErrStreamMoveInProgress
+	}
+	q.Server = cmp.Or(q.Server, r.engine.opts.ServerName)
+	servers, err := sh.placer.PlaceMoved(sh.site.State(), l, &q)
+	if err == nil {
+		err = t.moveTo(&s, l, servers)
+	}
+	if err != nil {
+		return err
+	}
+	a.Cluster = t.clusterInfo(s)
+	return s.Describe(&a.StreamInfo, nil, nil)
 }
 
 // cancelMove answers a call that has a stream stay where it was before it was moved. [JC-39]
@@ -125,7 +159,7 @@ func cancelMove(r *request, a *api.StreamCreateResponse) *api.Error {
 	if r.engine.shared.Load() == nil {
 		return api.ErrClusterRequired
 	}
-	s, err := r.stream(2)
+	s, err := r.stream(len(r.tokens) - 1)
 	if err != nil {
 		return err
 	}
@@ -165,14 +199,53 @@ func stepDownList(r *request, a *api.SuccessResponse) *api.Error {
 // removeServer answers a call that takes a server out of the system for good: others get its
 // copies. Streams that only it has stay in the list, and come back with it. [JC-37]
 func removeServer(r *request, a *api.SuccessResponse) *api.Error {
-	var q api.PeerRequest
-	if err := api.DecodeOptional(r.payload, &q, false); err != nil {
+	q, err := api.ParsePeerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
 		return err
 	}
-	if q.Peer == "" && q.ID == "" {
-		return api.ErrBadRequest
-	}
-	err := r.engine.shared.Load().list.RemoveServer(cluster.MatchServer(&q))
+	err = r.engine.shared.Load().list.RemoveServer(cluster.MatchServer(q))
 	a.Success = err == nil
+	return err
+}
+
+// evacuateServer answers a call that has other servers get all copies of one, which stays in the system.
+// The leader of each stream is asked to move it. [JC-37]
+func evacuateServer(r *request, a *api.SuccessResponse) *api.Error {
+	q, err := api.ParsePeerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
+		return err
+	}
+	sh := r.engine.shared.Load()
+	if !slices.ContainsFunc(sh.site.State().Members, cluster.MatchServer(q)) {
+		return api.ErrClusterServerNotMember
+	}
+	for k, l := range sh.streams.All() {
+		if slices.ContainsFunc(l.Members, cluster.MatchServer(q)) {
+			sh.tellHolders(r.publish, l, &forwarded{Account: k.Account, Subject: api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream, Payload: r.payload})
+		}
+	}
+	a.Success = true
+	return nil
+}
+
+// tellHolders hands a call that needs no answer to the servers that have a stream.
+func (sh *sharing) tellHolders(p *core.Publisher, l *meta.Listing, f *forwarded) {
+	for _, server := range l.Members {
+		if server == sh.engine.opts.ServerName {
+			sh.serve(p, f)
+		} else if err := sh.peers.Request(server, callServe, f); err != nil {
+			sh.engine.log.Warnf("JetStream: %v", err)
+		}
+	}
+}
+
+// purgeAccount answers ACCOUNT.PURGE. The account need not exist any more. [JC-63]
+func purgeAccount(r *request, a *api.AccountPurgeResponse) *api.Error {
+	name := r.tokens[2]
+	deleted, err := r.engine.shared.Load().list.DeleteAll(name)
+	if err == nil && deleted == 0 && r.engine.findAccount(name) == nil {
+		err = api.ErrNoAccount
+	}
+	a.Initiated = err == nil
 	return err
 }

@@ -102,7 +102,10 @@ var calls = []call{
 	newCall("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove),
 	newSystemCall(newCall("META.LEADER.STEPDOWN", "meta_leader_stepdown", stepDownList)),
 	newSystemCall(newCall("SERVER.REMOVE", "meta_server_remove", removeServer)),
-	newSystemCall(newCall("SERVER.EVACUATE", "meta_server_remove", removeServer)),
+	newSystemCall(newCall("SERVER.EVACUATE", "meta_server_evacuate", evacuateServer)),
+	newSystemCall(newCall("ACCOUNT.PURGE.*", "account_purge", purgeAccount)),
+	newSystemCall(newCall("ACCOUNT.STREAM.MOVE.*.*", "stream_update", moveStream)),
+	newSystemCall(newCall("ACCOUNT.STREAM.CANCEL_MOVE.*.*", "stream_cancel_move", cancelMove)),
 }
 
 // newSystemCall restricts a call to the system account; other accounts get no reply. [JC-62]
@@ -171,22 +174,32 @@ func ownerOf(info []byte) string {
 	return cmp.Or(i.Service, i.Account)
 }
 
-// identify resolves the caller's account, loading it if this server has not used it yet, and
-// reports whether it exists.
+// identify resolves the caller's account and the tenant that the call is about, and reports whether the
+// account exists.
 func (r *request) identify() bool {
 	e := r.engine
 	if r.account == nil {
-		if e.opts.Use != nil && e.tenant(r.owner) == nil {
-			e.opts.Use(r.owner)
-		}
-		if r.account = e.broker.LookupAccount(r.owner); r.account == nil {
+		if r.account = e.findAccount(r.owner); r.account == nil {
 			return false
 		}
 	}
 	if r.account != e.system {
 		r.tenant = e.tenant(r.account.Name())
+	} else if r.namesAccount() && e.findAccount(r.tokens[3]) != nil {
+		r.tenant = e.tenant(r.tokens[3])
 	}
 	return true
+}
+
+// namesAccount reports whether the call is one of the system account about another account's stream.
+func (r *request) namesAccount() bool { return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM" }
+
+// findAccount returns an account, nil if there is none. It may not have been used on this server before.
+func (e *Engine) findAccount(name string) *core.Account {
+	if e.opts.Use != nil && e.tenant(name) == nil {
+		e.opts.Use(name)
+	}
+	return e.broker.LookupAccount(name)
 }
 
 // serveCalls works on API calls.
@@ -282,8 +295,14 @@ func (r *request) checkCall(c *call) *api.Error {
 	if err := api.CheckLevel(protocol.HeaderValue(r.header, api.RequiredLevelHeader)); err != nil {
 		return err
 	}
-	if r.tenant == nil && !c.system {
+	switch {
+	case r.tenant != nil:
+	case !c.system:
 		return api.ErrNotEnabledForAccount
+	case r.namesAccount() && r.engine.findAccount(r.tokens[3]) == nil:
+		return api.ErrNoAccount
+	case r.namesAccount():
+		return api.ErrStreamNotFound
 	}
 	return nil
 }

@@ -40,7 +40,8 @@ type sharing struct {
 	list           *registrar.Registrar
 	regroup        *regroup.Regrouper
 	handled        callqueue.Handled
-	work           func(r *request) // answers a call; a field, since the calls use it
+	work           func(r *request)                      // answers a call; a field, since the calls use it
+	serve          func(p *core.Publisher, f *forwarded) // the same for one that is handed over
 
 	workers group.Group
 	stop    chan struct{}
@@ -64,7 +65,7 @@ func (e *Engine) startSharing() error {
 		return nil
 	}
 	sh := &sharing{engine: e, changedStreams: queue.New[meta.Key](1 << 20), stop: make(chan struct{})}
-	sh.streams.Warn, sh.work = e.log.Errorf, (*request).handle
+	sh.streams.Warn, sh.work, sh.serve = e.log.Errorf, (*request).handle, e.serveForwarded
 	sh.peers = peers.New(peers.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Answer: sh.answerCall})
 	sh.regroup = sh.newRegroup()
 	var err error

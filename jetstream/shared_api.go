@@ -25,6 +25,8 @@ func (r *request) streamToken() string {
 	switch {
 	case r.About != "":
 		return r.About
+	case r.namesAccount():
+		return r.tokens[4]
 	case len(r.tokens) < 3 || r.call.typ == "stream_create" || r.call.typ == "stream_restore":
 		return ""
 	case r.tokens[1] == "DURABLE" || r.tokens[1] == "LEADER" || r.tokens[1] == "PEER" || r.tokens[1] == "MSG":

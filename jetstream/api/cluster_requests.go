@@ -13,3 +13,35 @@ type PeerRequest struct {
 	Peer string `json:"peer"`
 	ID   string `json:"peer_id"`
 }
+
+// MoveRequest has the system account move a copy of a stream off a server: the named one, or else the
+// leader. [JC-39]
+type MoveRequest struct {
+	Server string `json:"server"`
+	// Cluster and Domain are those of that server.
+	Cluster string `json:"cluster"`
+	Domain  string `json:"domain"`
+	// Tags are what a server needs for getting a copy, beside those of the stream's placement.
+	Tags []string `json:"tags"`
+}
+
+// AccountPurgeResponse says that the streams of an account are being deleted. [JC-63]
+type AccountPurgeResponse struct {
+	Response
+	Initiated bool `json:"initiated,omitempty"`
+}
+
+// ParsePeerRequest reads a request that has to name a server.
+func ParsePeerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
+	if Empty(payload) {
+		return nil, ErrBadRequest
+	}
+	q := new(PeerRequest)
+	if err := Decode(payload, q, strict); err != nil {
+		return nil, err
+	}
+	if q.Peer == "" && q.ID == "" {
+		return nil, ErrBadRequest
+	}
+	return q, nil
+}

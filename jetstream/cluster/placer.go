@@ -196,6 +196,22 @@ func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server str
 	return chosen, nil
 }
 
+// PlaceMoved returns the servers that shall have a stream when the system account has moved it off one.
+// They are in another cluster if its own has too few. [JC-39]
+func (p *Placer) PlaceMoved(st *State, l *meta.Listing, q *api.MoveRequest) ([]string, *api.Error) {
+	switch {
+	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
+		return nil, api.ErrClusterServerNotMember
+	case !slices.Contains(l.Members, q.Server):
+		return nil, api.ErrClusterPeerNotMember
+	}
+	stay := slices.DeleteFunc(slices.Clone(l.Members), func(server string) bool { return server == q.Server })
+	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
+		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.Suits("", x.Tags, &api.Placement{Tags: q.Tags})
+	})
+	return meta.Place(servers, &meta.Request{Config: l.Settings, Cluster: p.ClusterOf(st, l.Members), Has: stay})
+}
+
 // Remember notes where the servers are, for when they are away.
 func (p *Placer) Remember(st *State) {
 	p.mu.Lock()

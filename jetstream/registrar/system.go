@@ -40,3 +40,18 @@ func (r *Registrar) RemoveServer(leaves func(server string) bool) *api.Error {
 	}
 	return nil
 }
+
+// DeleteAll deletes the streams of an account from the list, and returns how many there were. The
+// servers that have them remove their files when they hear of it. [JC-63]
+func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
+	for k, l := range r.Streams.All() {
+		if k.Account != account {
+			continue
+		}
+		if err := r.Unlist(account, k.Stream, l.ID); err != nil {
+			return deleted, err
+		}
+		deleted++
+	}
+	return deleted, nil
+}
