@@ -308,6 +308,7 @@ func resetConsumer(r *request, a *api.ConsumerResetResponse) *api.Error {
 		seq, err := resetTo(r, s, c, q.Seq)
 		if err == nil {
 			a.ConsumerInfo, a.ResetSeq = c.Info(), seq
+			r.tenant.addCluster(s, a.ConsumerInfo)
 		}
 		return err
 	})

@@ -72,6 +72,7 @@ func streamInfo(r *request, a *api.StreamInfoResponse) *api.Error {
 		return err
 	}
 	s.DescribeOrigins(&a.StreamInfo)
+	a.State.Consumers += r.tenant.member(s).NumFollowing()
 	a.Sync = s.SyncInfo()
 	a.Cluster = r.tenant.clusterInfo(s)
 	a.Domain = r.engine.opts.Domain

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/stream"
@@ -102,7 +101,7 @@ func (t *tenant) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	m, l := sh.copies.OfStream(s), sh.streams.Live(t.name, s.Name)
 	if m == nil {
 		if l != nil && l.Group != "" {
-			c.Desired = l.Desired(cluster.PeerID, "meta", "expanding assignment with desired peers")
+			c.Desired = sh.placer.Desired(sh.site.State(), l, "meta", "expanding assignment with desired peers")
 		}
 		return c
 	}
@@ -115,9 +114,9 @@ func (t *tenant) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	switch learns := func(r *api.Replica) bool { return r.Pending }; {
 	case !who.Leads || l == nil || !t.isMoving(s, l):
 	case slices.ContainsFunc(c.Replicas, learns):
-		c.Desired = l.Desired(cluster.PeerID, "catchup", "waiting for peer to catch up before adding it")
+		c.Desired = sh.placer.Desired(sh.site.State(), l, "catchup", "waiting for peer to catch up before adding it")
 	default:
-		c.Desired = l.Desired(cluster.PeerID, "membership", "waiting for peer set to settle")
+		c.Desired = sh.placer.Desired(sh.site.State(), l, "membership", "waiting for peer set to settle")
 	}
 	return c
 }
@@ -142,26 +141,13 @@ func (e *Engine) countLed() (n int) {
 
 // replicas returns the servers that have a copy: the others, or all.
 func (t *tenant) replicas(m *member.Member, all bool) []*api.Replica {
-	return t.engine.shared.Load().site.State().Replicas(t.engine.opts.ServerName, m.Copies(), m.Leadership().Leads, all)
+	return t.engine.shared.Load().site.State().Replicas(t.engine.opts.ServerName, m.Copies(), m.Leadership().Leader, all)
 }
 
 // addCluster says who has a consumer: it is led where its stream is, and shows as many copies as it
 // asked for. [JC-50]
 func (t *tenant) addCluster(s *stream.Stream, i *api.ConsumerInfo) {
-	if t.engine.shared.Load() == nil || i == nil {
-		return
+	if t.engine.shared.Load() != nil && i != nil {
+		i.Cluster = t.clusterInfo(s).OfConsumer(s.Config(), i.Config, identity(s))
 	}
-	cfg, copies := i.Config, s.Config().Replicas
-	if cfg != nil && cfg.Replicas > 0 {
-		copies = cfg.Replicas
-	} else if cfg != nil && cfg.Durable == "" && s.Config().Retention == api.LimitsRetention {
-		copies = 1
-	}
-	c := t.clusterInfo(s)
-	if copies == 1 {
-		c = &api.ClusterInfo{Name: c.Name, Leader: c.Leader}
-	} else {
-		c.Group, c.Replicas = api.GroupName("C", s.Config(), copies, identity(s)), c.Replicas[:min(len(c.Replicas), copies-1)]
-	}
-	i.Cluster = c
 }

@@ -1,11 +1,15 @@
 package jetstream
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/member"
+	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -39,7 +43,11 @@ func (sh *sharing) handOverTo(m *member.Member, q *api.StepDownRequest) *api.Err
 	if err := st.CheckPreferred(sh.engine.opts.ServerName, q.Placement.Preferred); err != nil {
 		return err
 	}
-	best := st.Successor(m.Copies(), q)
+	copies := m.Copies()
+	if p := q.Placement.Preferred; p != "" && !slices.ContainsFunc(copies, func(c quorum.Copy) bool { return c.Server == p }) {
+		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q not known", p))
+	}
+	best := st.Successor(copies, q)
 	if best == "" || m.HandOver(best) != nil {
 		return api.ErrClusterNoPeers.With("no replacement peer connected")
 	}

@@ -47,7 +47,12 @@ func (t *tenant) enlistOn(s *stream.Stream, l *meta.Listing, c *api.StreamConfig
 		// A name of its own: somebody may still have the group that there was before.
 		entry.Group, entry.Identity, entry.Holder = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), t.engine.opts.ServerName
 	}
-	return t.engine.shared.Load().list.Enlist(t.name, &entry, c, false)
+	sh := t.engine.shared.Load()
+	err := sh.list.Enlist(t.name, &entry, c, false)
+	if err == nil { // the answer, and the next call, go by it
+		sh.streams.AwaitChanged(meta.Key{Account: t.name, Stream: s.Name}, l)
+	}
+	return err
 }
 
 // relocate returns the servers that shall have a stream with its next configuration. [JC-39]
@@ -75,7 +80,7 @@ func (t *tenant) relocate(s *stream.Stream, l *meta.Listing, next *api.StreamCon
 // isMoving reports whether copies are not yet where the list wants them.
 func (t *tenant) isMoving(s *stream.Stream, l *meta.Listing) bool {
 	m := t.member(s)
-	if m == nil {
+	if m == nil || len(l.Members) == 1 && l.Settings.Replicas <= 1 { // its group is yet to begin, or to end
 		return l.Group != ""
 	}
 	have := []string{t.engine.opts.ServerName}

@@ -31,7 +31,7 @@ func (e *Engine) config() api.ServerConfig {
 	o := &e.opts
 	return api.ServerConfig{
 		MaxMemory: o.MaxMemory, MaxStore: o.MaxStore, StoreDir: e.dir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
-		Domain: o.Domain, CompressOK: true, Strict: o.Strict,
+		Domain: o.Domain, UniqueTag: o.UniqueTag, CompressOK: true, Strict: o.Strict,
 	}
 }
 
@@ -113,9 +113,13 @@ func (t *tenant) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDet
 		return nil
 	}
 	s.DescribeOrigins(&info)
+	info.State.Consumers += t.member(s).NumFollowing()
 	d := &api.StreamDetail{
 		Name: s.Name, Created: s.Created, State: info.State, Mirror: info.Mirror, Sources: info.Sources,
 		Cluster: t.clusterInfo(s), Sync: s.SyncInfo(),
+	}
+	if o.Raft {
+		d.Group = d.Cluster.Group
 	}
 	if o.Config {
 		d.Config = info.Config
@@ -126,6 +130,12 @@ func (t *tenant) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDet
 	err := s.Inspect(func() {
 		for _, c := range s.SortedConsumers() {
 			i := c.Info()
+			if t.engine.shared.Load() != nil {
+				i.Cluster = d.Cluster.OfConsumer(info.Config, c.Config(), identity(s))
+			}
+			if d.Group != "" && i.Cluster.Group != "" {
+				d.ConsumerGroups = append(d.ConsumerGroups, api.ConsumerGroup{Name: i.Name, Group: i.Cluster.Group})
+			}
 			if !o.Config {
 				i.Config = nil
 			}

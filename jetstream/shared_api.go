@@ -115,6 +115,8 @@ func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Er
 		return false, nil
 	case r.call.typ == "stream_delete":
 		return true, nil
+	case r.call.typ == "consumer_info":
+		return true, api.ErrConsumerOffline
 	}
 	return true, api.ErrStreamOffline
 }
@@ -235,12 +237,15 @@ func (t *tenant) listAll(names []string) (list []*api.StreamInfo, missing []stri
 		list = append(list, part...)
 		return err
 	})
-	slices.SortFunc(list, func(a, b *api.StreamInfo) int { return cmp.Compare(a.Config.Name, b.Config.Name) })
 	for _, name := range names {
 		if !slices.ContainsFunc(list, func(i *api.StreamInfo) bool { return i.Config.Name == name }) {
 			missing = append(missing, name)
+			if info := sh.placer.DescribeOffline(sh.site.State(), sh.streams.Live(t.name, name)); info != nil {
+				list = append(list, info)
+			}
 		}
 	}
+	slices.SortFunc(list, func(a, b *api.StreamInfo) int { return cmp.Compare(a.Config.Name, b.Config.Name) })
 	return list, missing
 }
 

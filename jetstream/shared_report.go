@@ -24,7 +24,11 @@ func (e *Engine) metaGroup() *api.MetaGroup {
 	if sh == nil {
 		return nil
 	}
-	return sh.site.State().MetaGroup(e.opts.ServerName, e.opts.ClusterName)
+	g := sh.site.State().MetaGroup(e.opts.ServerName, e.opts.ClusterName)
+	g.Pending = e.calls.Len()
+	g.Infos = min(int(e.questions.Load()), g.Pending)
+	g.Requests = g.Pending - g.Infos
+	return g
 }
 
 // listProblems returns what is wrong with the list of streams. [JC-102]

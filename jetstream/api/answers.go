@@ -68,9 +68,16 @@ type ClusterInfo struct {
 
 // Desired is where copies shall be, while that differs from where they are. [JC-14]
 type Desired struct {
-	Name     string        `json:"name,omitempty"`
-	Replicas []Peer        `json:"replicas,omitempty"`
-	Status   DesiredStatus `json:"status"`
+	Name     string         `json:"name,omitempty"`
+	Replicas []Peer         `json:"replicas,omitempty"`
+	Origin   *DesiredOrigin `json:"origin,omitempty"`
+	Status   DesiredStatus  `json:"status"`
+}
+
+// DesiredOrigin is what a stream had before its copies began to change.
+type DesiredOrigin struct {
+	Replicas  int        `json:"replicas"`
+	Placement *Placement `json:"placement,omitempty"`
 }
 
 // Peer is a server as groups know it.

@@ -45,3 +45,28 @@ func ParsePeerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	}
 	return q, nil
 }
+
+// Copies returns how many copies a consumer of a stream is shown with. [JC-50]
+func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
+	switch {
+	case c.Replicas > 0:
+		return min(c.Replicas, stream.Replicas)
+	case c.Durable == "" && stream.Retention == LimitsRetention:
+		return 1
+	}
+	return stream.Replicas
+}
+
+// OfConsumer returns the cluster object of a consumer, given that of its stream. id is the stream's.
+func (c *ClusterInfo) OfConsumer(stream *StreamConfig, consumer *ConsumerConfig, id string) *ClusterInfo {
+	copies := consumer.Copies(stream)
+	if copies <= 1 {
+		return &ClusterInfo{Name: c.Name, Leader: c.Leader}
+	}
+	own, kept := *c, *stream
+	if consumer.MemoryStorage {
+		kept.Storage = MemoryStorage
+	}
+	own.Group, own.Replicas = GroupName("C", &kept, copies, id), c.Replicas[:min(len(c.Replicas), copies-1)]
+	return &own
+}

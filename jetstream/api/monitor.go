@@ -111,7 +111,9 @@ type MetaGroup struct {
 	Replicas []*Replica `json:"replicas,omitempty"`
 	Size     int        `json:"cluster_size"`
 	Needed   int        `json:"quorum_needed"`
-	Pending  int        `json:"pending"`
+	Pending  int        `json:"pending"` // calls of the API that wait: the sum of the next two
+	Requests int        `json:"pending_requests"`
+	Infos    int        `json:"pending_infos"` // those that change nothing
 }
 
 // Replica is one server of a group beside its leader. [JC-12]
@@ -146,9 +148,19 @@ type StreamDetail struct {
 	Sources         []*SourceInfo   `json:"sources,omitempty"`
 	Sync            *SyncInfo       `json:"sync,omitempty"`
 
+	// With raft: the groups of a stream and of its consumers that have several copies. [JC-101]
+	Group          string          `json:"stream_raft_group,omitempty"`
+	ConsumerGroups []ConsumerGroup `json:"consumer_raft_groups,omitempty"`
+
 	// Waiting is how many messages all consumers together still have to get or to acknowledge, where
 	// the busiest streams were asked for. Only a few of the consumers are listed then.
 	Waiting *uint64 `json:"waiting,omitempty"`
+}
+
+// ConsumerGroup names the group of a consumer.
+type ConsumerGroup struct {
+	Name  string `json:"name"`
+	Group string `json:"raft_group"`
 }
 
 // HealthProblem is something that is wrong, or only to be known if it is a notice.

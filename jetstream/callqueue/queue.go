@@ -119,5 +119,12 @@ func (l *Queue[T]) Work(do func(T)) {
 	}
 }
 
+// Len returns how many calls wait or are worked on.
+func (l *Queue[T]) Len() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.count
+}
+
 // Close ends the workers. Nothing may be pushed any more.
 func (l *Queue[T]) Close() { close(l.first) }

@@ -30,6 +30,8 @@ type Member struct {
 	Level int `json:"level,omitempty"`
 	// Place is what is to be known of it for placing streams.
 	Place Place `json:"place"`
+	// Heard is when this server heard it last.
+	Heard time.Time `json:"-"`
 }
 
 // level is that of this version. From 1 on groups understand members that may have forgotten something when
@@ -56,27 +58,23 @@ const silence = 3500 * time.Millisecond
 const maxMembers = 1000
 
 // members are the other servers with streams that were heard, by name.
-type members map[string]*heard
-
-type heard struct {
-	Member
-	at time.Time
-}
+type members map[string]*Member
 
 // noteMember notes what a server has said.
 func (m members) noteMember(x *Member, now time.Time) {
 	if m[x.Server] == nil && len(m) >= maxMembers {
 		return
 	}
-	m[x.Server] = &heard{*x, now}
+	m[x.Server] = new(*x)
+	m[x.Server].Heard = now
 }
 
 // present returns those that are there, sorted by name.
 func (m members) present(now time.Time) []*Member {
 	var list []*Member
 	for _, h := range m {
-		if !h.Leaving && now.Sub(h.at) < silence {
-			list = append(list, &h.Member)
+		if !h.Leaving && now.Sub(h.Heard) < silence {
+			list = append(list, h)
 		}
 	}
 	slices.SortFunc(list, func(a, b *Member) int {

@@ -112,8 +112,16 @@ func (p *Placer) countLedLocked(st *State, server string) (n int) {
 }
 
 // IsPresent reports whether a server is there.
-func (s *State) IsPresent(server string) bool {
-	return slices.ContainsFunc(s.Present, func(m Member) bool { return m.Server == server })
+func (s *State) IsPresent(server string) bool { return s.find(server) != nil }
+
+// find returns a server that is there, nil for any other.
+func (s *State) find(server string) *Member {
+	for i := range s.Present {
+		if s.Present[i].Server == server {
+			return &s.Present[i]
+		}
+	}
+	return nil
 }
 
 // allCurrent reports whether all servers that are there understand what the groups of this one send.

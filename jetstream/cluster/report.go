@@ -1,7 +1,11 @@
 package cluster
 
 import (
+	"slices"
+	"time"
+
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/quorum"
 )
 
@@ -18,25 +22,30 @@ func (s *State) Others(own string) (list []string) {
 // MetaGroup returns who keeps the list of streams, as a server of a cluster sees it. [JC-100]
 func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	g := &api.MetaGroup{Name: cluster, Leader: s.Leader, Size: max(len(s.Members), 1)}
+	if n := len(s.Present); !s.Usable && n > 0 { // the last one is this server
+		g.Size = max(g.Size, s.Present[n-1].Size)
+	}
 	g.Needed = majority(g.Size)
 	if s.Leader != "" {
 		g.Peer = PeerID(s.Leader)
 	}
-	if !s.Leads {
-		return g
-	}
 	for _, name := range s.Members {
-		if name != own {
-			here := s.IsPresent(name)
-			g.Replicas = append(g.Replicas, &api.Replica{Name: name, Current: here, Offline: !here, Peer: PeerID(name)})
+		if name == own {
+			continue
 		}
+		r := &api.Replica{Name: name, Offline: !s.IsPresent(name), Peer: PeerID(name)}
+		r.Current = !r.Offline && (s.Leads || name == s.Leader)
+		if m := s.find(name); m != nil {
+			r.Active = time.Since(m.Heard)
+		}
+		g.Replicas = append(g.Replicas, r)
 	}
 	return g
 }
 
 // Replicas returns the servers that have a copy of a stream: the others as a server knows them, which
 // may lead it, or all.
-func (s *State) Replicas(own string, others []quorum.Copy, leads, all bool) (list []*api.Replica) {
+func (s *State) Replicas(own string, others []quorum.Copy, leader string, all bool) (list []*api.Replica) {
 	if all {
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
 	}
@@ -44,8 +53,28 @@ func (s *State) Replicas(own string, others []quorum.Copy, leads, all bool) (lis
 		here := s.IsPresent(x.Server)
 		list = append(list, &api.Replica{
 			Name: x.Server, Peer: PeerID(x.Server), Active: x.Silent, Lag: x.Lag, Offline: !here, Pending: x.Learns(),
-			Current: leads && here && !x.Gone && !x.Learns() && x.Lag == 0, // so that it can replace this one
+			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.Learns() && x.Lag == 0, // only a leader knows of others
 		})
 	}
 	return list
+}
+
+// Desired returns where the copies of a stream shall be, and what that waits for. [JC-14]
+func (p *Placer) Desired(st *State, l *meta.Listing, typ, text string) *api.Desired {
+	d := l.Desired(PeerID, typ, text)
+	d.Name = p.ClusterOf(st, l.Members)
+	return d
+}
+
+// DescribeOffline returns what a listing shows of a stream whose servers are all away, nil if one is there.
+// [JC-49]
+func (p *Placer) DescribeOffline(st *State, l *meta.Listing) *api.StreamInfo {
+	if l == nil || slices.ContainsFunc(l.Members, st.IsPresent) {
+		return nil
+	}
+	c := &api.ClusterInfo{Name: p.ClusterOf(st, l.Members)}
+	for _, server := range l.Members {
+		c.Replicas = append(c.Replicas, &api.Replica{Name: server, Offline: true, Peer: PeerID(server)})
+	}
+	return &api.StreamInfo{Config: l.Settings, Created: &l.Created, State: new(api.StreamState), Cluster: c, Time: new(time.Now().UTC())}
 }

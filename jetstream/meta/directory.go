@@ -76,6 +76,11 @@ func (d *Directory) AwaitAlone(k Key) {
 	})
 }
 
+// AwaitChanged returns when the directory has another listing of a stream than old, or has waited too long.
+func (d *Directory) AwaitChanged(k Key, old *Listing) {
+	d.await(func() bool { return d.Get(k.Account, k.Stream) != old })
+}
+
 func (d *Directory) await(known func() bool) {
 	for range 1000 {
 		if known() {
@@ -122,6 +127,9 @@ func (d *Directory) Clear() {
 // groups have it.
 func (l *Listing) Desired(id func(server string) string, typ, text string) *api.Desired {
 	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
+	if o := l.Origin; o != nil {
+		d.Origin = &api.DesiredOrigin{Replicas: len(o.Members), Placement: o.Placement}
+	}
 	for _, server := range l.Members {
 		d.Replicas = append(d.Replicas, api.Peer{Name: server, Peer: id(server)})
 	}
