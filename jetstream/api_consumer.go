@@ -101,6 +101,7 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	if err != nil {
 		return nil, api.ErrConsumerStoreFailed.With(err)
 	}
+	t.publishConsumerElected(s, c)
 	c.Advise("CREATED", "create")
 	return c.Info(), nil
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/cluster"
+	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/quorum"
@@ -57,13 +59,32 @@ func (sh *sharing) handOverTo(m *member.Member, q *api.StepDownRequest) *api.Err
 // publishElected reports that this server leads a stream and its consumers, on the stream's
 // goroutine.
 func (t *tenant) publishElected(s *stream.Stream, m *member.Member) {
-	own := t.engine.opts.ServerName
-	ev := advisory.ElectionEvent{Stream: s.Name, Leader: own, Replicas: t.replicas(m, true)}
+	ev := advisory.ElectionEvent{Stream: s.Name, Leader: t.engine.opts.ServerName, Replicas: t.replicas(m, true)}
 	t.publishElection("LEADER_ELECTED", "leader_elected", &ev)
 	for _, c := range s.VisibleConsumers() {
-		ev.Consumer = c.Name()
-		t.publishElection("LEADER_ELECTED", "leader_elected", &ev)
+		t.publishConsumerElected(s, c)
 	}
+}
+
+// publishConsumerElected reports that this server leads a consumer, if that has several copies. [JC-70]
+func (t *tenant) publishConsumerElected(s *stream.Stream, c *consumer.Consumer) {
+	m, copies := t.member(s), c.Config().Copies(s.Config())
+	if m == nil || copies <= 1 {
+		return
+	}
+	all := t.replicas(m, true)
+	ev := advisory.ElectionEvent{Stream: s.Name, Consumer: c.Name(), Leader: t.engine.opts.ServerName, Replicas: all[:min(copies, len(all))]}
+	t.publishElection("LEADER_ELECTED", "leader_elected", &ev)
+}
+
+// publishListElected reports that this server leads the list of streams. [JC-72]
+func (e *Engine) publishListElected(st *cluster.State) {
+	p, g := e.broker.NewPublisher(core.KindJetStream), st.MetaGroup(e.opts.ServerName, e.opts.ClusterName)
+	e.advise(p, e.system, advisory.Prefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev advisory.Event) any {
+		all := append(g.Replicas, &api.Replica{Name: g.Leader, Current: true, Peer: g.Peer})
+		return &advisory.DomainEvent{Event: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
+	})
+	p.EndBatch()
 }
 
 // publishElection publishes an event of a stream, or of a consumer if it names one, in the stream's

@@ -77,6 +77,7 @@ func (e *Engine) startSharing() error {
 		Tell:     func(m []byte) { sh.peers.Send(peers.All, m) },
 		Join:     sh.joinGroup,
 		Left:     sh.streams.Clear, SetBack: e.opts.Restart,
+		Led: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishListElected(st) }) },
 		Agreed: func(k meta.Key, s *meta.Stream) {
 			sh.streams.Note(k, s)
 			if !s.Deleted.IsZero() || s.Group != "" || sh.isInMemory(k) {

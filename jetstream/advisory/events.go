@@ -113,3 +113,11 @@ type LimitEvent struct {
 	Server  string `json:"server"`
 	Dropped int    `json:"dropped"`
 }
+
+// DomainEvent reports who leads the list of streams. [JC-72]
+type DomainEvent struct {
+	Event
+	Leader   string         `json:"leader"` // its peer id
+	Replicas []*api.Replica `json:"replicas"`
+	Cluster  string         `json:"cluster"`
+}

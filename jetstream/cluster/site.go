@@ -43,6 +43,8 @@ type Options struct {
 	// Left is called on the same goroutine when this server goes over to another list: what Agreed has
 	// said does not hold any more. It may be nil.
 	Left func()
+	// Led is called on the same goroutine when this server begins to lead the list. It may be nil.
+	Led func(*State)
 	// Join returns a new machine for a group of others that has taken this server in, nil if
 	// it must not be here; nil where there are no such groups.
 	Join func(group string) quorum.Machine
@@ -518,4 +520,7 @@ func (s *Site) publishState() {
 		s.opt.Log.Noticef("JetStream cluster: server %q leads the list of streams", next.Leader)
 	}
 	s.state.Store(next)
+	if next.Leads && !old.Leads && s.opt.Led != nil {
+		s.opt.Led(next)
+	}
 }
