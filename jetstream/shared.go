@@ -173,6 +173,8 @@ func (t *tenant) enlist(s *stream.Stream, c *api.StreamConfig) *api.Error {
 		for _, c := range m.Copies() {
 			entry.Members = append(entry.Members, c.Server)
 		}
+		slices.Sort(entry.Members) // each copy offers the same
+		entry.Members = slices.Compact(entry.Members)
 	}
 	return sh.list.Enlist(t.name, &entry, c, offered)
 }
@@ -229,7 +231,8 @@ func (sh *sharing) offerStream(s *stream.Stream) {
 		}
 		return
 	}
-	if !t.leads(s) {
+	// A copy without a leader speaks for its stream too: the others may have lost their disks. [JC-95]
+	if !t.leads(s) && (t.listing(s.Name) != nil || !t.member(s).LacksLeader(registrar.ElectionPatience)) {
 		return
 	}
 	t.change.Lock()

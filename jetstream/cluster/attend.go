@@ -82,7 +82,11 @@ func (s *Site) attendList(others []*Member) {
 	}
 	s.self.Members = countVoters(belong)
 	if isAbandoned(&s.self, others, belong, s.quiet < patience) {
-		s.leaveList(errAbandoned)
+		why := errAbandoned
+		if s.self.Usable {
+			why = errReplaced
+		}
+		s.leaveList(why)
 		return
 	}
 	if isSmaller(&s.self, others) {
@@ -129,6 +133,7 @@ func (s *Site) warnOfSilence(others []*Member, belong []quorum.Member) {
 
 var (
 	errAbandoned = errors.New("the list of streams never came into use")
+	errReplaced  = errors.New("most of its servers have another one, and may have lost their disks: streams that they had copies of may need midge js rescue")
 	errSmaller   = errors.New("there is a larger one, which takes up its streams")
 )
 

@@ -19,3 +19,9 @@ func (m *Member) ShouldReportLost() bool {
 	m.lost = time.Now()
 	return true
 }
+
+// LacksLeader reports whether this copy has known of no leader for some time.
+func (m *Member) LacksLeader(d time.Duration) bool {
+	who := m.Leadership()
+	return who.Leader == "" && time.Since(who.Since) >= d
+}
