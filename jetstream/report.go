@@ -181,11 +181,11 @@ func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
 			Text: fmt.Sprintf("JetStream stream %q not found on account %q", stream, account),
 		}}
 	}
-	if list := s.HealthProblems(); len(list) > 0 || consumer == "" {
+	if list := t.streamProblems(s); len(list) > 0 || consumer == "" {
 		return list
 	}
-	found := false
-	if err := s.Inspect(func() { found = s.Consumer(consumer) != nil }); err != nil || !found {
+	found := slices.Contains(t.member(s).ListFollowing(), consumer)
+	if err := s.Inspect(func() { found = found || s.Consumer(consumer) != nil }); err != nil || !found {
 		return []api.HealthProblem{{
 			Type: "CONSUMER", Account: account, Stream: stream, Consumer: consumer, Missing: true,
 			Text: fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account),
@@ -209,7 +209,7 @@ func (t *tenant) healthProblems() []api.HealthProblem {
 	t.mu.RUnlock()
 	slices.SortFunc(list, func(a, b api.HealthProblem) int { return cmp.Compare(a.Stream, b.Stream) })
 	for _, s := range t.list() {
-		list = append(list, s.HealthProblems()...)
+		list = append(list, t.streamProblems(s)...)
 	}
 	return list
 }

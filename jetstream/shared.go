@@ -49,6 +49,7 @@ type sharing struct {
 	elsewhere  peers.StoredElsewhere
 	held       atomic.Bool  // see holdsStreams
 	opening    atomic.Bool  // what was held back: new copies wait for it
+	caughtUp   atomic.Bool  // see healthPatience
 	heldCalls  atomic.Int64 // calls that wait for a leader
 	leaderSeen atomic.Int64 // when the list had a leader last, Unix nanoseconds
 }

@@ -1,13 +1,17 @@
 package jetstream
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
+	"github.com/midge-nats/midge/jetstream/member"
+	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// leaderPatience is how long the list of streams may have no leader until that is a problem.
+// leaderPatience is how long the list of streams may have no leader, or a copy be behind, until that is a problem.
 const leaderPatience = 5 * time.Second
 
 // Site returns this server's part in the list of streams, nil if it shares none.
@@ -40,10 +44,32 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	st := sh.site.State()
 	if st.Usable && st.Leader != "" {
 		sh.leaderSeen.Store(time.Now().UnixNano())
+		if !sh.caughtUp.Load() && !slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }) {
+			sh.caughtUp.Store(true)
+		}
 		return nil
 	}
-	if time.Since(time.Unix(0, sh.leaderSeen.Load())) < leaderPatience {
+	if time.Since(time.Unix(0, sh.leaderSeen.Load())) < sh.healthPatience() {
 		return nil
 	}
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}
+}
+
+// healthPatience returns how long something may be amiss before /healthz says so. After a start that is no
+// time at all, until everything was current once: a rolling upgrade waits for that. [JC-96]
+func (sh *sharing) healthPatience() time.Duration {
+	if !sh.caughtUp.Load() {
+		return 0
+	}
+	return leaderPatience
+}
+
+// streamProblems returns what is wrong with a stream, or with this server's copy of it. [JC-102]
+func (t *tenant) streamProblems(s *stream.Stream) []api.HealthProblem {
+	list := s.HealthProblems()
+	if m := t.member(s); m != nil && m.IsBehind(t.engine.shared.Load().healthPatience()) {
+		text := fmt.Sprintf("JetStream stream '%s > %s' is not current: group node unhealthy", t.name, s.Name)
+		list = append(list, api.HealthProblem{Type: "STREAM", Account: t.name, Stream: s.Name, Text: text})
+	}
+	return list
 }

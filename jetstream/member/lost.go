@@ -25,3 +25,8 @@ func (m *Member) LacksLeader(d time.Duration) bool {
 	who := m.Leadership()
 	return who.Leader == "" && time.Since(who.Since) >= d
 }
+
+// IsBehind reports whether this copy has had no leader, or has not had everything, for some time. nil is not.
+func (m *Member) IsBehind(d time.Duration) bool {
+	return m != nil && (m.Leadership().Leader == "" || !m.answering.Load()) && time.Since(m.Leadership().Since) >= d
+}

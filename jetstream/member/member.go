@@ -269,16 +269,14 @@ func (m *Member) Leave(forget bool) error {
 }
 
 // NumFollowing returns how many consumers the copy has that another server leads. nil has none.
-func (m *Member) NumFollowing() (n int) {
+func (m *Member) NumFollowing() int { return len(m.ListFollowing()) }
+
+// ListFollowing returns the names of those consumers.
+func (m *Member) ListFollowing() []string {
 	if m == nil || m.Leadership().Leads {
-		return 0
+		return nil
 	}
-	for _, name := range m.Stream.Messages.Consumers() {
-		if !store.OfAnotherStream(name) {
-			n++
-		}
-	}
-	return n
+	return slices.DeleteFunc(slices.Clone(m.Stream.Messages.Consumers()), store.OfAnotherStream)
 }
 
 // Compare has the other copies compare what they have with this one, if it leads.
