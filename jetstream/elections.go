@@ -119,3 +119,24 @@ func (t *tenant) publishLost(m *member.Member) {
 		t.engine.log.Debugf("JetStream stream '%s > %s': %v", t.name, m.Stream.Name, err)
 	}
 }
+
+// LameDuck has other servers lead what this one does. It keeps its copies, and serves streams that nobody
+// else has, until it stops. [JC-92]
+func (e *Engine) LameDuck() {
+	if sh := e.shared.Load(); sh != nil {
+		sh.draining.Store(true)
+		sh.handOverAll()
+	}
+}
+
+// handOverAll has other servers lead the streams and the list, where there are any that can.
+func (sh *sharing) handOverAll() {
+	for _, m := range sh.copies.All() {
+		if m.Leadership().Leads {
+			_ = sh.handOverTo(m, new(api.StepDownRequest))
+		}
+	}
+	if sh.site.State().Leads {
+		_ = sh.site.StepDown(new(api.StepDownRequest))
+	}
+}

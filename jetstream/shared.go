@@ -50,6 +50,7 @@ type sharing struct {
 	held       atomic.Bool  // see holdsStreams
 	opening    atomic.Bool  // what was held back: new copies wait for it
 	caughtUp   atomic.Bool  // see healthPatience
+	draining   atomic.Bool  // in lame duck mode
 	heldCalls  atomic.Int64 // calls that wait for a leader
 	leaderSeen atomic.Int64 // when the list had a leader last, Unix nanoseconds
 }
@@ -118,7 +119,7 @@ func (sh *sharing) leaveServers() {
 func (sh *sharing) describePlace() cluster.Place {
 	e := sh.engine
 	st := e.stats()
-	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: e.opts.Tags, UniqueTag: e.opts.UniqueTag}
+	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: e.opts.Tags, UniqueTag: e.opts.UniqueTag, Draining: sh.draining.Load()}
 	p.Memory = e.opts.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
 	p.File = e.opts.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, t := range e.tenantList() {
@@ -202,6 +203,9 @@ func (sh *sharing) upkeep() {
 			sh.engine.listProblems() // notes when there was a leader
 			for _, m := range sh.copies.All() {
 				sh.maintainCopy(m)
+			}
+			if sh.draining.Load() {
+				sh.handOverAll() // an election may have chosen it again
 			}
 			if st := sh.site.State(); st.Usable && st.Leader != "" {
 				sh.engine.eachStream(sh.offerStream)

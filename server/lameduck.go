@@ -31,6 +31,9 @@ func (s *Server) LameDuckShutdown() {
 	}
 	s.closeListeners(listeners)
 	if len(s.lameDuckConns()) > 0 {
+		if e := s.jetstream.Load(); e != nil {
+			e.LameDuck()
+		}
 		s.sendInfo()
 		if s.routes != nil {
 			s.routes.LameDuck()

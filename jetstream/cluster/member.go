@@ -49,6 +49,8 @@ type Place struct {
 	Led       int      `json:"led"` // of those with several copies
 	// Waiting is how many copies of a former cluster's streams it has that are not served yet.
 	Waiting int `json:"waiting,omitempty"`
+	// Draining is set in lame duck mode: it is given no copies, and nothing to lead.
+	Draining bool `json:"draining,omitempty"`
 }
 
 // silence is how long a server may say nothing until it counts as gone.

@@ -49,7 +49,7 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 		return nil, err
 	}
 	slices.SortStableFunc(chosen, func(a, b string) int { return cmp.Compare(p.countLedLocked(st, a), p.countLedLocked(st, b)) })
-	first := slices.IndexFunc(chosen, st.IsPresent)
+	first := max(slices.IndexFunc(chosen, st.isOnline), 0)
 	chosen[0], chosen[first] = chosen[first], chosen[0]
 	if p.placed == nil {
 		p.placed = make(map[meta.Key]placement)
@@ -93,7 +93,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 
 // describe returns a server as placement sees it.
 func (p *Place) describe(server string) meta.Server {
-	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams}
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining}
 }
 
 // countLedLocked returns how many streams with copies a server leads, or is about to.
@@ -113,6 +113,12 @@ func (p *Placer) countLedLocked(st *State, server string) (n int) {
 
 // IsPresent reports whether a server is there.
 func (s *State) IsPresent(server string) bool { return s.find(server) != nil }
+
+// isOnline reports whether a server is there and not about to leave. [JC-12]
+func (s *State) isOnline(server string) bool {
+	m := s.find(server)
+	return m != nil && !m.Place.Draining
+}
 
 // find returns a server that is there, nil for any other.
 func (s *State) find(server string) *Member {
@@ -165,7 +171,7 @@ func (s *Site) StepDown(q *api.StepDownRequest) *api.Error {
 		return err
 	}
 	for _, m := range st.Present {
-		if m.Server == own || preferred != "" && m.Server != preferred {
+		if m.Server == own || m.Place.Draining || preferred != "" && m.Server != preferred {
 			continue
 		}
 		if meta.Suits(m.Place.Cluster, m.Place.Tags, &q.Placement.Placement) && s.HandOver(m.Server) == nil {
@@ -181,7 +187,7 @@ func (s *State) Successor(copies []quorum.Copy, q *api.StepDownRequest) (best st
 	wish, lag := &q.Placement, uint64(0)
 	for _, c := range copies {
 		i := slices.IndexFunc(s.Present, func(x Member) bool { return x.Server == c.Server })
-		if i < 0 || c.Gone || c.Learns() || wish.Preferred != "" && wish.Preferred != c.Server || !meta.Suits(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &wish.Placement) {
+		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.Learns() || wish.Preferred != "" && wish.Preferred != c.Server || !meta.Suits(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &wish.Placement) {
 			continue
 		}
 		if best == "" || c.Lag < lag {

@@ -33,7 +33,7 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 		if name == own {
 			continue
 		}
-		r := &api.Replica{Name: name, Offline: !s.IsPresent(name), Peer: PeerID(name)}
+		r := &api.Replica{Name: name, Offline: !s.isOnline(name), Peer: PeerID(name)}
 		r.Current = !r.Offline && (s.Leads || name == s.Leader)
 		if m := s.find(name); m != nil {
 			r.Active = time.Since(m.Heard)
@@ -50,7 +50,7 @@ func (s *State) Replicas(own string, others []quorum.Copy, leader string, all bo
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
 	}
 	for _, x := range others {
-		here := s.IsPresent(x.Server)
+		here := s.isOnline(x.Server)
 		list = append(list, &api.Replica{
 			Name: x.Server, Peer: PeerID(x.Server), Active: x.Silent, Lag: x.Lag, Offline: !here, Pending: x.Learns(),
 			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.Learns() && x.Lag == 0, // only a leader knows of others
