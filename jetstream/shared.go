@@ -125,6 +125,7 @@ func (sh *sharing) describePlace() cluster.Place {
 	for _, t := range e.tenantList() {
 		p.Streams += len(t.list())
 	}
+	p.Full = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
 	p.Led, p.Waiting = sh.copies.CountLed(), sh.regroup.CountWaiting()
 	return p
 }

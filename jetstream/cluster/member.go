@@ -49,6 +49,8 @@ type Place struct {
 	Led       int      `json:"led"` // of those with several copies
 	// Waiting is how many copies of a former cluster's streams it has that are not served yet.
 	Waiting int `json:"waiting,omitempty"`
+	// Full is set if it has more groups than max_ha_assets allows.
+	Full bool `json:"full,omitempty"`
 	// Draining is set in lame duck mode: it is given no copies, and nothing to lead.
 	Draining bool `json:"draining,omitempty"`
 }

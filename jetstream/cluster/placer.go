@@ -93,7 +93,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 
 // describe returns a server as placement sees it.
 func (p *Place) describe(server string) meta.Server {
-	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining}
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining, Full: p.Full}
 }
 
 // countLedLocked returns how many streams with copies a server leads, or is about to.

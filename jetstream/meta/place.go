@@ -22,6 +22,8 @@ type Server struct {
 	Streams int
 	// Gone is set while it cannot be reached. It gets a copy only if there are too few others.
 	Gone bool
+	// Full is set if it has more streams with several copies than max_ha_assets allows.
+	Full bool
 }
 
 // noNewCopies is a tag of servers that get no copies unless they have them. [JC-31]
@@ -45,6 +47,7 @@ const (
 	noStorage
 	tagNotUnique
 	excluded
+	tooManyGroups
 )
 
 // Place returns the servers that shall have the copies of a stream, sorted: those that have
@@ -76,6 +79,8 @@ func (o obstacle) text(tags []string) string {
 		return ", server tag not unique"
 	case excluded:
 		return ", exclude tag set"
+	case tooManyGroups:
+		return ", miscellaneous issue"
 	}
 	return ""
 }
@@ -156,6 +161,9 @@ func (s *Server) obstacle(tags []string, r *Request) obstacle {
 	if !slices.Contains(r.Has, s.Name) {
 		if s.hasTag(noNewCopies) {
 			return excluded
+		}
+		if s.Full && r.Config.Replicas > 1 {
+			return tooManyGroups
 		}
 		if room := s.File; r.Config.MaxBytes > 0 {
 			if r.Config.Storage == api.MemoryStorage {
