@@ -48,6 +48,11 @@ func TestPlace(t *testing.T) {
 		{name: "they keep what they have", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a", "EAST-b"},
 			change: func(s *Server) { s.Tags = append(s.Tags, "!jetstream") }, want: []string{"EAST-a", "EAST-b"}},
 		{name: "one more copy", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a"}, want: []string{"EAST-a", "EAST-c"}},
+		{name: "while one of three is away", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
+		{name: "those that are there first", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b"}},
+		{name: "not without a majority", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Streams < 3 }, err: ""},
+		{name: "max_ha_assets", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Full = true }, err: ", miscellaneous issue"},
+		{name: "one copy in spite of it", change: func(s *Server) { s.Full = true }, want: []string{"WEST-c"}},
 		{name: "where nobody is there", change: func(s *Server) { s.Gone = s.Cluster == "WEST" }, want: []string{"EAST-c"}},
 	} {
 		servers := site()

@@ -1,0 +1,281 @@
+package jetstream_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// indexOf returns the index of a server, by its name.
+func indexOf(server string) int { return int(server[1] - '1') }
+
+// system connects to a server as a user of the system account.
+func (s *sharedCluster) system(i int) *nats.Conn {
+	s.t.Helper()
+	return harness.Connect(s.t, s.servers[i], nats.UserInfo("sys", "sys"))
+}
+
+// add starts one more server.
+func (s *sharedCluster) add() {
+	s.t.Helper()
+	s.servers, s.clients, s.conns = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil)
+	s.dirs = append(s.dirs, s.t.TempDir())
+	s.start(len(s.dirs) - 1)
+}
+
+// expectCode makes a call, and repeats it while nobody leads. Its error must have a number, 0 for none.
+func (s *sharedCluster) expectCode(nc *nats.Conn, subject, body string, want int) (a *apiAnswer) {
+	s.t.Helper()
+	s.await("a leader for "+subject, func() error {
+		if a = s.call(nc, subject, body); a.code() == 10008 {
+			return a.Error
+		}
+		return nil
+	})
+	if a.code() != want {
+		s.t.Fatalf("%s %s: error %v, want %d", subject, body, a.Error, want)
+	}
+	return a
+}
+
+// expectMessages checks how many messages a stream has.
+func (s *sharedCluster) expectMessages(name string, want uint64) {
+	s.t.Helper()
+	_, js := s.client()
+	st, err := js.Stream(s.t.Context(), name)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if got := st.CachedInfo().State.Msgs; got != want {
+		s.t.Errorf("%s has %d messages, want %d", name, got, want)
+	}
+}
+
+// awaitHealth waits until a server's /healthz has a status and a text in its answer.
+func (s *sharedCluster) awaitHealth(i int, query string, status int, text string) {
+	s.t.Helper()
+	s.await("/healthz"+query, func() error {
+		if code, body := harness.Get(s.t, s.servers[i], "/healthz"+query); code != status || !strings.Contains(string(body), text) {
+			return fmt.Errorf("%d %s", code, body)
+		}
+		return nil
+	})
+}
+
+// One of three servers is lost. Streams are made meanwhile, it is removed, and the server that comes in
+// its place gets its copies. A stream that only it had stays in the listing. [JC-37] [JC-49]
+func TestReplaceAServer(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+	lost := s.create(jetstream.StreamConfig{Name: "ONE"}, 0).CachedInfo().Cluster.Leader
+	s.stop(indexOf(lost))
+	nc, js := s.client()
+	s.await("a stream with three copies on two servers", func() error {
+		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LATE", Replicas: 3})
+		return err
+	})
+	s.await("a message in it", func() error {
+		_, err := js.Publish(t.Context(), "LATE", nil, jetstream.WithMsgID("1"))
+		return err
+	})
+
+	s.expectCode(nc, "CONSUMER.INFO.ONE.C", "", 10119)
+	var page struct {
+		Streams []apiAnswer
+		Missing []string
+	}
+	harness.RequestJSON(t, nc, api.Prefix+"STREAM.LIST", "", &page)
+	if len(page.Streams) != 3 || !slices.Equal(page.Missing, []string{"ONE"}) {
+		t.Fatalf("the listing is %+v", page)
+	}
+	if c := page.Streams[1].Cluster; c.Leader != "" || len(c.Replicas) != 1 || c.Replicas[0].Name != lost || !c.Replicas[0].Offline {
+		t.Errorf("ONE is listed on %+v", c)
+	}
+
+	s.expectCode(s.system((indexOf(lost)+1)%3), "SERVER.REMOVE", fmt.Sprintf(`{"peer":%q}`, lost), 0)
+	s.holders("S", 2, lost)
+	s.add()
+	s.holders("S", 3, lost)
+	s.holders("LATE", 3, lost)
+	s.expectMessages("S", 2)
+	s.expectMessages("LATE", 1)
+}
+
+// Removing a peer does not take a stream to another cluster. [JC-35]
+func TestRemovedPeerIsReplacedInItsCluster(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 4, 2)
+	s.create(jetstream.StreamConfig{Name: "FAR", Replicas: 2, Placement: &jetstream.Placement{Cluster: "FAR"}}, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 2}, 0)
+	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":%q}`, s.holders("S", 2)[1]), 10075)
+}
+
+// The system account moves another account's stream, empties a server, and deletes all streams of the
+// account. [JC-37] [JC-39] [JC-63]
+func TestSystemAccountMovesAndPurges(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	sys := s.system(0)
+	s.create(jetstream.StreamConfig{Name: "ALL", Replicas: 3}, 0)
+	from := s.create(jetstream.StreamConfig{Name: "S"}, 3).CachedInfo().Cluster.Leader
+	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.NOBODY.S", "", 10035)
+	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.NONE", "", 10059)
+	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.S", `{"server":"N9"}`, 10044)
+	s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.ALL", "", 10005)
+	s.expectCode(sys, "ACCOUNT.STREAM.CANCEL_MOVE.A.S", "", 10129)
+
+	d := s.expectCode(sys, "ACCOUNT.STREAM.MOVE.A.S", "", 0).Cluster.Desired
+	if d == nil || d.Name != "C" || d.Origin.Replicas != 1 || len(d.Replicas) != 1 || d.Replicas[0].Name == from {
+		t.Fatalf("the stream on %s is to be on %+v", from, d)
+	}
+	to := s.holders("S", 1, from)[0]
+	s.expectCode(sys, "SERVER.EVACUATE", fmt.Sprintf(`{"peer":%q}`, to), 0)
+	s.holders("S", 1, to)
+	s.expectMessages("S", 3)
+
+	s.expectCode(sys, "ACCOUNT.PURGE.NOBODY", "", 10035)
+	if !s.expectCode(sys, "ACCOUNT.PURGE.A", "", 0).Initiated {
+		t.Error("the purge has not begun")
+	}
+	for _, srv := range s.servers {
+		harness.Until(t, "no streams are left", func() bool {
+			var page api.Jsz
+			harness.GetJSON(t, srv, "/jsz", &page)
+			return page.Streams == 0
+		})
+	}
+}
+
+// The leader of a stream with two copies loses its follower. It goes on answering direct gets, and after
+// a restart its /healthz is red until the other one is back. [JC-46] [JC-96] [JC-102]
+func TestLeaderThatIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 5, 0)
+	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 2, AllowDirect: true}, 1)
+	if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"}); err != nil {
+		t.Fatal(err)
+	}
+	on := s.holders("S", 2)
+	leader, follower := indexOf(on[0]), indexOf(on[1])
+	s.awaitHealth(follower, "?account=A&stream=S&consumer=C", http.StatusOK, "ok")
+
+	s.stop(follower)
+	nc, _ := s.client()
+	s.await("a stream without a leader", func() error {
+		if _, err := nc.Request("S", nil, 200*time.Millisecond); !errors.Is(err, nats.ErrNoResponders) {
+			return fmt.Errorf("a publish gives %w", err)
+		}
+		return nil
+	})
+	s.await("a direct get", func() error {
+		_, err := nc.Request(api.Prefix+"DIRECT.GET.S", []byte(`{"seq":1}`), time.Second)
+		return err
+	})
+
+	s.stop(leader)
+	s.start(leader)
+	if code, body := harness.Get(t, s.servers[leader], "/healthz"); code != http.StatusServiceUnavailable {
+		t.Errorf("right after the start /healthz says %s", body)
+	}
+	s.awaitHealth(leader, "", http.StatusServiceUnavailable, "is not current: group node unhealthy")
+	s.awaitHealth(leader, "?js-meta-only=1", http.StatusOK, "ok")
+	s.start(follower)
+	s.awaitHealth(leader, "", http.StatusOK, "ok")
+}
+
+// Servers with empty disks begin a new list while the only one with a copy is away. When that returns,
+// the stream is listed again, and waits to be rescued. [JC-95]
+func TestLastCopyIsListedAgain(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+	harness.Until(t, "the first server has the messages", func() bool {
+		var page api.Jsz
+		harness.GetJSON(t, s.servers[0], "/jsz", &page)
+		return page.Messages == 2
+	})
+	for i := range 3 {
+		s.stop(i)
+		s.servers[i] = nil
+	}
+	for _, dir := range s.dirs[1:] {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.dirs = append(s.dirs, t.TempDir(), t.TempDir()) // so that the new list is the larger one
+	s.servers, s.clients, s.conns = make([]harness.Server, 5), make([]jetstream.JetStream, 5), make([]*nats.Conn, 5)
+	for i := 1; i < 5; i++ {
+		s.start(i)
+	}
+	s.create(jetstream.StreamConfig{Name: "NEW", Replicas: 4}, 0)
+
+	s.start(0)
+	s.await("the stream in the new list", func() error {
+		var page struct{ Streams []string }
+		m, err := s.conns[1].Request(api.Prefix+"STREAM.NAMES", nil, time.Second)
+		if err == nil && (json.Unmarshal(m.Data, &page) != nil || !slices.Contains(page.Streams, "S")) {
+			err = errors.New(string(m.Data))
+		}
+		return err
+	})
+	s.expectMessages("S", 2)
+}
+
+// A server in lame duck mode leads nothing any more and is offline for the others, while it still has
+// clients. Elections of the list and of new consumers are published. [JC-70] [JC-72] [JC-92]
+func TestLameDuckHandsOver(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
+	consumers := harness.Subscribe(t, s.conns[indexOf(s.holders("S", 3)[0])], "$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED.>")
+	for _, c := range []jetstream.ConsumerConfig{{Durable: "ONE", Replicas: 1}, {Durable: "THREE"}} {
+		if _, err := st.CreateConsumer(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m := harness.Next(t, consumers); !strings.HasSuffix(m.Subject, ".S.THREE") {
+		t.Errorf("the first election is %s", m.Subject)
+	}
+
+	var page api.Jsz
+	harness.GetJSON(t, s.servers[0], "/jsz", &page)
+	duck := page.Meta.Leader
+	other := (indexOf(duck) + 1) % 3
+	sys := s.system(other)
+	elections := harness.Subscribe(t, sys, "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED")
+	harness.Reaches(t, s.system((other+1)%3), sys, "probe")
+	s.call(s.conns[other], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":%q}}`, duck)) // unless it leads
+	s.await(duck+" leads", func() error {
+		if on := s.holders("S", 3); on[0] != duck {
+			return errors.New(on[0] + " does")
+		}
+		return nil
+	})
+
+	s.servers[indexOf(duck)].LameDuck(t)
+	var elected struct{ Leader, Cluster string }
+	if err := json.Unmarshal(harness.Next(t, elections).Data, &elected); err != nil || elected.Leader == page.Meta.Peer || elected.Cluster != "C" {
+		t.Errorf("after %s the list is led by %+v: %v", page.Meta.Peer, elected, err)
+	}
+	harness.Until(t, duck+" is an offline follower", func() bool {
+		c := s.call(s.conns[other], "STREAM.INFO.S", "").Cluster
+		return c != nil && c.Leader != "" && slices.ContainsFunc(c.Replicas, func(r *api.Replica) bool { return r.Name == duck && r.Offline })
+	})
+	if !s.conns[indexOf(duck)].IsConnected() {
+		t.Error("that took until its clients were gone")
+	}
+}

@@ -1,0 +1,214 @@
+package jetstream_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// apiAnswer has the members of all answers that these tests read.
+type apiAnswer struct {
+	Error     *api.Error       `json:"error"`
+	Cluster   *api.ClusterInfo `json:"cluster"`
+	Success   bool             `json:"success"`
+	Initiated bool             `json:"initiated"`
+}
+
+// code returns the error's number, 0 for none.
+func (a *apiAnswer) code() int {
+	if a.Error == nil {
+		return 0
+	}
+	return int(a.Error.ErrCode)
+}
+
+// call makes a call of the API. It is repeated while nobody answers, as happens between two leaders.
+func (s *sharedCluster) call(nc *nats.Conn, subject, body string) *apiAnswer {
+	s.t.Helper()
+	a := new(apiAnswer)
+	s.await("an answer to "+subject, func() error {
+		m, err := nc.Request(api.Prefix+subject, []byte(body), 3*time.Second)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(m.Data, a)
+	})
+	return a
+}
+
+// client returns the connection to the first server that runs.
+func (s *sharedCluster) client() (*nats.Conn, jetstream.JetStream) {
+	i := slices.IndexFunc(s.clients, func(js jetstream.JetStream) bool { return js != nil })
+	return s.conns[i], s.clients[i]
+}
+
+// holders waits until a stream has so many current copies and no others, none of them on the servers
+// in not, and returns their servers, the leader first.
+func (s *sharedCluster) holders(name string, copies int, not ...string) (servers []string) {
+	s.t.Helper()
+	nc, _ := s.client()
+	s.await(fmt.Sprint(copies, " copies of ", name), func() error {
+		var a apiAnswer
+		m, err := nc.Request(api.Prefix+"STREAM.INFO."+name, nil, 500*time.Millisecond)
+		if err == nil {
+			err = json.Unmarshal(m.Data, &a)
+		}
+		if err != nil || a.Cluster == nil {
+			return fmt.Errorf("no info: %w, %v", err, a.Error)
+		}
+		c := a.Cluster
+		servers = []string{c.Leader}
+		for _, r := range c.Replicas {
+			if r.Current {
+				servers = append(servers, r.Name)
+			}
+		}
+		unwanted := slices.ContainsFunc(servers, func(x string) bool { return x == "" || slices.Contains(not, x) })
+		if unwanted || len(servers) != copies || len(c.Replicas) != copies-1 || c.Desired != nil || copies == 1 && c.Group != "" {
+			return errors.New(string(m.Data))
+		}
+		return nil
+	})
+	return servers
+}
+
+// create makes a stream of its own name, and stores messages with the ids 1, 2 and so on in it.
+func (s *sharedCluster) create(config jetstream.StreamConfig, messages int) jetstream.Stream {
+	s.t.Helper()
+	_, js := s.client()
+	var st jetstream.Stream
+	s.await("stream "+config.Name, func() (err error) { // all servers have to be known
+		st, err = js.CreateStream(s.t.Context(), config)
+		return err
+	})
+	s.holders(config.Name, max(config.Replicas, 1))
+	for i := 1; i <= messages; i++ {
+		if _, err := js.Publish(s.t.Context(), config.Name, fmt.Append(nil, i), jetstream.WithMsgID(fmt.Sprint(i))); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	return st
+}
+
+// scale gives a stream another number of copies, and returns their servers when that is done.
+func (s *sharedCluster) scale(config jetstream.StreamConfig, copies int) []string {
+	s.t.Helper()
+	config.Replicas = copies
+	_, js := s.client()
+	if _, err := js.UpdateStream(s.t.Context(), config); err != nil {
+		s.t.Fatalf("%d copies of %s: %v", copies, config.Name, err)
+	}
+	return s.holders(config.Name, copies)
+}
+
+// takeNext has a consumer deliver its next message, which must have a sequence, and acknowledges it.
+func (s *sharedCluster) takeNext(stream, consumer string, seq uint64) {
+	s.t.Helper()
+	_, js := s.client()
+	c, err := js.Consumer(s.t.Context(), stream, consumer)
+	if err != nil {
+		s.t.Fatalf("consumer %s before message %d: %v", consumer, seq, err)
+	}
+	var m jetstream.Msg
+	s.await("a delivery", func() (err error) {
+		m, err = c.Next(jetstream.FetchMaxWait(time.Second))
+		return err
+	})
+	if got := s.sequenceOf(m); got != seq {
+		s.t.Fatalf("consumer %s delivered message %d, want %d", consumer, got, seq)
+	}
+	if err := m.DoubleAck(s.t.Context()); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// A consumer with mem_storage keeps its place while its stream gets copies, changes its leader and
+// goes back to one copy. [JC-52]
+func TestConsumerInMemoryFollowsItsStream(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	config := jetstream.StreamConfig{Name: "S"}
+	st := s.create(config, 4)
+	add := func(name string) {
+		if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, MemoryStorage: true}); err != nil {
+			t.Fatal(err)
+		}
+		s.takeNext("S", name, 1)
+	}
+	add("BEFORE")
+	leader := s.scale(config, 3)[0]
+	s.takeNext("S", "BEFORE", 2)
+	add("AFTER")
+
+	s.call(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "")
+	s.await("another leader", func() error {
+		if s.holders("S", 3)[0] == leader {
+			return errors.New(leader + " leads")
+		}
+		return nil
+	})
+	s.takeNext("S", "BEFORE", 3)
+	s.takeNext("S", "AFTER", 2)
+
+	s.scale(config, 1)
+	s.takeNext("S", "BEFORE", 4)
+	s.takeNext("S", "AFTER", 3)
+}
+
+// A stream in memory with one copy gets two more. It keeps its messages, the ids of those that are gone
+// too, and its consumer. [JC-32]
+func TestStreamInMemoryGrows(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	ctx := t.Context()
+	config := jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage, Retention: jetstream.WorkQueuePolicy}
+	st := s.create(config, 3)
+	if _, err := st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"}); err != nil {
+		t.Fatal(err)
+	}
+	s.takeNext("S", "C", 1)
+
+	s.stop(indexOf(s.scale(config, 3)[0]))
+	s.leaderOf("S", 2)
+	s.takeNext("S", "C", 2)
+	_, js := s.client()
+	if ack, err := js.Publish(ctx, "S", nil, jetstream.WithMsgID("1")); err != nil || !ack.Duplicate {
+		t.Errorf("the first message again: %+v, %v", ack, err)
+	}
+	if ack, err := js.Publish(ctx, "S", nil); err != nil || ack.Sequence != 4 {
+		t.Errorf("the next message: %+v, %v", ack, err)
+	}
+}
+
+// A consumer's own number of copies is lowered with its stream's, and stays so when that grows again. [JC-33]
+func TestShrinkingLowersConsumers(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	config := jetstream.StreamConfig{Name: "S", Replicas: 3}
+	st := s.create(config, 1)
+	for name, copies := range map[string]int{"OWN": 3, "FOLLOWS": 0} {
+		if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, Replicas: copies}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.scale(config, 1)
+	s.scale(config, 3)
+	for name, want := range map[string][2]int{"OWN": {1, 0}, "FOLLOWS": {0, 2}} {
+		c, err := st.Consumer(t.Context(), name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		i := c.CachedInfo()
+		if got := [2]int{i.Config.Replicas, len(i.Cluster.Replicas)}; got != want {
+			t.Errorf("%s has num_replicas and followers %v, want %v", name, got, want)
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package operator_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// An account has tiers for two and three copies, and none for one. Each holds for its own streams: for
+// what they store, in account info, and when a stream comes from the other one. [JC-65]
+func TestTiersOfStreamsWithCopies(t *testing.T) {
+	r := newRealm(t)
+	claims := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
+		c.Limits.JetStreamLimits = jwt.JetStreamLimits{}
+		c.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{
+			"R2": {DiskStorage: 1 << 20, Streams: -1, Consumer: -1},
+			"R3": {DiskStorage: 10_000, Streams: -1, Consumer: 1},
+		}
+	})
+	var srv harness.Server
+	for i, route := 0, ""; i < 3; i++ {
+		srv = harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, claims)+fmt.Sprintf(`
+			server_name: N%d
+			jetstream { store_dir: %q, cluster_size: 3 }
+			cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }
+		`, i, t.TempDir(), route))
+		route = `"nats://` + srv.ClusterAddr() + `"`
+	}
+	asApp, _ := user(t, r.app, nil)
+	js, err := harness.Connect(t, srv, asApp).JetStream()
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect := func(what string, err error, want string) {
+		t.Helper()
+		if got := fmt.Sprint(err); !strings.Contains(got, want) {
+			t.Fatalf("%s: %s, want %s", what, got, want)
+		}
+	}
+	two := &nats.StreamConfig{Name: "TWO", Replicas: 2, MaxBytes: 100_000}
+	for _, c := range []*nats.StreamConfig{{Name: "THREE", Replicas: 3}, two} {
+		harness.Until(t, "stream "+c.Name+" is made", func() bool {
+			_, err := js.AddStream(c)
+			return err == nil
+		})
+	}
+	_, err = js.Publish("TWO", make([]byte, 50_000))
+	expect("a large message with two copies", err, "<nil>")
+	_, err = js.Publish("THREE", make([]byte, 6000))
+	expect("a small one with three", err, "<nil>")
+	_, err = js.AddConsumer("THREE", &nats.ConsumerConfig{Durable: "A"})
+	expect("the first consumer", err, "<nil>")
+	_, err = js.AddConsumer("THREE", &nats.ConsumerConfig{Durable: "B"})
+	expect("the second consumer", err, "maximum consumers limit reached")
+
+	harness.Until(t, "each tier has its own stream, with all copies", func() bool {
+		info, err := js.AccountInfo()
+		if err != nil {
+			return false
+		}
+		r2, r3 := info.Tiers["R2"], info.Tiers["R3"]
+		return r2.Streams == 1 && r2.Store/50_000 == 2 && r2.ReservedStore == 100_000 && r3.Streams == 1 && r3.Store/6000 == 3 && r3.Consumers == 1
+	})
+	_, err = js.Publish("THREE", make([]byte, 9000))
+	expect("more than the tier has left", err, "resource limits exceeded for account")
+	two.Replicas = 3
+	_, err = js.UpdateStream(two)
+	expect("growing into the small tier", err, "insufficient storage resources available")
+}
