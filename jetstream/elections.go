@@ -60,7 +60,7 @@ func (sh *sharing) handOverTo(m *member.Member, q *api.StepDownRequest) *api.Err
 // goroutine.
 func (t *tenant) publishElected(s *stream.Stream, m *member.Member) {
 	ev := advisory.ElectionEvent{Stream: s.Name, Leader: t.engine.opts.ServerName, Replicas: t.replicas(m, true)}
-	t.publishElection("LEADER_ELECTED", "leader_elected", &ev)
+	t.publishElection("LEADER_ELECTED", &ev)
 	for _, c := range s.VisibleConsumers() {
 		t.publishConsumerElected(s, c)
 	}
@@ -74,7 +74,7 @@ func (t *tenant) publishConsumerElected(s *stream.Stream, c *consumer.Consumer) 
 	}
 	all := t.replicas(m, true)
 	ev := advisory.ElectionEvent{Stream: s.Name, Consumer: c.Name(), Leader: t.engine.opts.ServerName, Replicas: all[:min(copies, len(all))]}
-	t.publishElection("LEADER_ELECTED", "leader_elected", &ev)
+	t.publishElection("LEADER_ELECTED", &ev)
 }
 
 // publishListElected reports that this server leads the list of streams. [JC-72]
@@ -87,33 +87,21 @@ func (e *Engine) publishListElected(st *cluster.State) {
 	p.EndBatch()
 }
 
-// publishElection publishes an event of a stream, or of a consumer if it names one, in the stream's
-// account and in the system account.
-func (t *tenant) publishElection(what, typ string, ev *advisory.ElectionEvent) {
-	p := t.engine.broker.NewPublisher(core.KindJetStream)
-	subj, kind := advisory.Prefix+"STREAM."+what+"."+ev.Stream, "stream_"
-	if ev.Consumer != "" {
-		subj, kind = advisory.Prefix+"CONSUMER."+what+"."+ev.Stream+"."+ev.Consumer, "consumer_"
+// publishElection publishes an event of a stream, or of a consumer if it names one.
+func (t *tenant) publishElection(what string, ev *advisory.ElectionEvent) {
+	e := t.engine
+	if err := ev.Publish(e.broker.NewPublisher(core.KindJetStream), t.account, e.system, e.opts.Domain, what); err != nil {
+		e.log.Errorf("JetStream event %s of stream %s: %v", what, ev.Stream, err)
 	}
-	for _, acc := range []*core.Account{t.account, t.engine.system} {
-		t.engine.advise(p, acc, subj, "advisory.v1."+kind+typ, func(e advisory.Event) any {
-			x := *ev
-			if x.Event = e; acc == t.engine.system {
-				x.Account = t.name
-			}
-			return &x
-		})
-	}
-	p.EndBatch()
 }
 
 // publishLost reports a stream that has had no leader for long.
 func (t *tenant) publishLost(m *member.Member) {
 	ev := advisory.ElectionEvent{Stream: m.Stream.Name, Replicas: t.replicas(m, true)}
-	t.publishElection("QUORUM_LOST", "quorum_lost", &ev)
+	t.publishElection("QUORUM_LOST", &ev)
 	err := layout.EachConsumer(t.engine.opts.FS, m.Stream.Dir, func(n layout.ConsumerNote) {
 		ev.Consumer = n.Name
-		t.publishElection("QUORUM_LOST", "quorum_lost", &ev)
+		t.publishElection("QUORUM_LOST", &ev)
 	})
 	if err != nil {
 		t.engine.log.Debugf("JetStream stream '%s > %s': %v", t.name, m.Stream.Name, err)

@@ -57,7 +57,7 @@ func (t *tenant) enlistOn(s *stream.Stream, l *meta.Listing, c *api.StreamConfig
 
 // relocate returns the servers that shall have a stream with its next configuration. [JC-39]
 func (t *tenant) relocate(s *stream.Stream, l *meta.Listing, next *api.StreamConfig) ([]string, *api.Error) {
-	old, own := s.Config(), t.engine.opts.ServerName
+	old := s.Config()
 	moved, scaled := !reflect.DeepEqual(old.Placement, next.Placement), next.Replicas != old.Replicas
 	switch {
 	case !moved && !scaled:
@@ -68,13 +68,7 @@ func (t *tenant) relocate(s *stream.Stream, l *meta.Listing, next *api.StreamCon
 		return nil, api.ErrStreamMoveInProgress
 	}
 	sh := t.engine.shared.Load()
-	r := &meta.Request{Config: next, Cluster: t.engine.opts.ClusterName, Has: l.Members}
-	servers := sh.placer.Candidates(sh.site.State())
-	if next.Replicas < old.Replicas { // the copy of the one that leads stays
-		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(l.Members, x.Name) })
-		r.Has = []string{own}
-	}
-	return meta.Place(servers, r)
+	return sh.placer.PlaceUpdated(sh.site.State(), l, next, t.engine.opts.ServerName)
 }
 
 // isMoving reports whether copies are not yet where the list wants them.

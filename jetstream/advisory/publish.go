@@ -4,6 +4,8 @@ package advisory
 
 import (
 	"encoding/json"
+	"errors"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nuid"
@@ -34,4 +36,24 @@ func ShownAccount(acc *core.Account) string {
 		return ""
 	}
 	return acc.Name()
+}
+
+// Publish publishes an election event in the stream's account and in the system account. what is
+// LEADER_ELECTED or QUORUM_LOST.
+func (ev *ElectionEvent) Publish(p *core.Publisher, owner, system *core.Account, domain, what string) (err error) {
+	defer p.EndBatch()
+	subj, kind := Prefix+"STREAM."+what+"."+ev.Stream, "stream_"
+	if ev.Consumer != "" {
+		subj, kind = Prefix+"CONSUMER."+what+"."+ev.Stream+"."+ev.Consumer, "consumer_"
+	}
+	for _, acc := range []*core.Account{owner, system} {
+		err = errors.Join(err, Publish(p, acc, domain, subj, "advisory.v1."+kind+strings.ToLower(what), func(e Event) any {
+			x := *ev
+			if x.Event = e; acc == system {
+				x.Account = owner.Name()
+			}
+			return &x
+		}))
+	}
+	return err
 }

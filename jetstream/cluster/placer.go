@@ -210,6 +210,18 @@ func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server str
 	return chosen, nil
 }
 
+// PlaceUpdated returns the servers that shall have a stream with its next configuration. One that shrinks
+// keeps the copy of its leader. [JC-33] [JC-38]
+func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig, leader string) ([]string, *api.Error) {
+	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: l.Members}
+	servers := p.Candidates(st)
+	if next.Replicas < l.Settings.Replicas {
+		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(l.Members, x.Name) })
+		r.Has = []string{leader}
+	}
+	return meta.Place(servers, r)
+}
+
 // PlaceMoved returns the servers that shall have a stream when the system account has moved it off one.
 // They are in another cluster if its own has too few. [JC-39]
 func (p *Placer) PlaceMoved(st *State, l *meta.Listing, q *api.MoveRequest) ([]string, *api.Error) {
