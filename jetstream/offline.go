@@ -59,10 +59,15 @@ func (t *tenant) refusePublishers(list []unserved) {
 			name = ""
 		}
 		for _, subj := range layout.SalvageSubjects(t.engine.opts.FS, u.dir) {
-			if t.overlaps(&api.StreamConfig{Name: name, Subjects: []string{subj}}) {
+			own := &api.StreamConfig{Name: name, Subjects: []string{subj}}
+			if t.overlaps(own) {
 				continue // damage may have made it another stream's
 			}
-			sub, err := t.account.Handle(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			sub, err := t.account.Handle(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+				if t.offlineReason(u.name) == "" || t.overlaps(own) { // a stream serves the subject by now
+					t.engine.broker.Go("jetstream offline", func() { t.account.Unhandle(sub) })
+					return false
+				}
 				if len(m.Reply) > 0 {
 					p.PublishAs(t.account, bytes.Clone(m.Reply), nil, nil, nil, body)
 				}
