@@ -398,12 +398,12 @@ func (sh *sharing) maintainCopy(m *member.Member) {
 	if l != nil && m.Leadership().Leads && (l.Former != nil && l.Holder != "" || len(l.Members) < l.Settings.Replicas) {
 		t.completeCopies(m)
 	}
-	if l == nil || l.Settings.Replicas > 1 || !m.Leadership().Leads || len(m.Copies()) > 0 {
-		return
+	if l == nil || l.Settings.Replicas > 1 || !slices.Equal(l.Members, []string{sh.engine.opts.ServerName}) || !m.Leadership().Leads || len(m.Copies()) > 0 {
+		return // also where it is alone because its move has only begun
 	}
 	t.change.Lock()
 	defer t.change.Unlock()
-	if t.stream(s.Name) != s {
+	if t.stream(s.Name) != s || t.listing(s.Name) != l {
 		return
 	}
 	if err := t.shrinkToOne(m, l); err != nil {
