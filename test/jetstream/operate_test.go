@@ -1,6 +1,7 @@
 package jetstream_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -54,10 +55,13 @@ func (s *sharedCluster) expectCode(nc *nats.Conn, subject, body string, want int
 func (s *sharedCluster) expectMessages(name string, want uint64) {
 	s.t.Helper()
 	_, js := s.client()
-	st, err := js.Stream(s.t.Context(), name)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	var st jetstream.Stream
+	s.await("info of "+name, func() (err error) {
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+		defer cancel()
+		st, err = js.Stream(ctx, name)
+		return err
+	})
 	if got := st.CachedInfo().State.Msgs; got != want {
 		s.t.Errorf("%s has %d messages, want %d", name, got, want)
 	}
