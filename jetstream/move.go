@@ -98,6 +98,8 @@ func removePeer(r *request, a *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
+	t.change.Lock() // a stream that ends its group is closed for a moment
+	defer t.change.Unlock()
 	s, err := r.stream(3)
 	if err != nil {
 		return err
@@ -106,8 +108,6 @@ func removePeer(r *request, a *api.SuccessResponse) *api.Error {
 	if l == nil || !slices.ContainsFunc(l.Members, cluster.MatchServer(q)) {
 		return api.ErrClusterPeerNotMember
 	}
-	t.change.Lock()
-	defer t.change.Unlock()
 	servers, err := sh.placer.PlaceWithout(sh.site.State(), l, cluster.MatchServer(q))
 	if err == nil {
 		err = t.moveTo(&s, l, servers)
@@ -220,7 +220,8 @@ func evacuateServer(r *request, a *api.SuccessResponse) *api.Error {
 	}
 	for k, l := range sh.streams.All() {
 		if slices.ContainsFunc(l.Members, cluster.MatchServer(q)) {
-			sh.tellHolders(r.publish, l, &forwarded{Account: k.Account, Subject: api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream, Payload: r.payload})
+			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
+			sh.tellHolders(r.publish, l, &forwarded{Account: k.Account, Subject: subject, Payload: r.payload, handover: handover{Chosen: l.Group == ""}})
 		}
 	}
 	a.Success = true
