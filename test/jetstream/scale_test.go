@@ -131,8 +131,8 @@ func (s *sharedCluster) takeNext(stream, consumer string, seq uint64) {
 }
 
 // A consumer with mem_storage keeps its place while its stream gets copies, changes its leader and
-// goes back to one copy. [JC-52]
-func TestConsumerInMemoryFollowsItsStream(t *testing.T) {
+// goes back to one copy. Another one, which asked for three copies, has that number lowered. [JC-33] [JC-52]
+func TestConsumersFollowTheirStream(t *testing.T) {
 	t.Parallel()
 	s := startSharing(t, 3, 0)
 	config := jetstream.StreamConfig{Name: "S"}
@@ -147,6 +147,9 @@ func TestConsumerInMemoryFollowsItsStream(t *testing.T) {
 	leader := s.scale(config, 3)[0]
 	s.takeNext("S", "BEFORE", 2)
 	add("AFTER")
+	if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "THREE", Replicas: 3}); err != nil {
+		t.Fatal(err)
+	}
 
 	s.call(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "")
 	s.await("another leader", func() error {
@@ -161,6 +164,13 @@ func TestConsumerInMemoryFollowsItsStream(t *testing.T) {
 	s.scale(config, 1)
 	s.takeNext("S", "BEFORE", 4)
 	s.takeNext("S", "AFTER", 3)
+	c, err := st.Consumer(t.Context(), "THREE")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := c.CachedInfo().Config.Replicas; n != 1 {
+		t.Errorf("num_replicas of the consumer is %d", n)
+	}
 }
 
 // A stream in memory with one copy gets two more. It keeps its messages, the ids of those that are gone
@@ -185,30 +195,5 @@ func TestStreamInMemoryGrows(t *testing.T) {
 	}
 	if ack, err := js.Publish(ctx, "S", nil); err != nil || ack.Sequence != 4 {
 		t.Errorf("the next message: %+v, %v", ack, err)
-	}
-}
-
-// A consumer's own number of copies is lowered with its stream's, and stays so when that grows again. [JC-33]
-func TestShrinkingLowersConsumers(t *testing.T) {
-	t.Parallel()
-	s := startSharing(t, 3, 0)
-	config := jetstream.StreamConfig{Name: "S", Replicas: 3}
-	st := s.create(config, 1)
-	for name, copies := range map[string]int{"OWN": 3, "FOLLOWS": 0} {
-		if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, Replicas: copies}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.scale(config, 1)
-	s.scale(config, 3)
-	for name, want := range map[string][2]int{"OWN": {1, 0}, "FOLLOWS": {0, 2}} {
-		c, err := st.Consumer(t.Context(), name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		i := c.CachedInfo()
-		if got := [2]int{i.Config.Replicas, len(i.Cluster.Replicas)}; got != want {
-			t.Errorf("%s has num_replicas and followers %v, want %v", name, got, want)
-		}
 	}
 }

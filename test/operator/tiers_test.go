@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -32,7 +33,7 @@ func TestTiersOfStreamsWithCopies(t *testing.T) {
 		route = `"nats://` + srv.ClusterAddr() + `"`
 	}
 	asApp, _ := user(t, r.app, nil)
-	js, err := harness.Connect(t, srv, asApp).JetStream()
+	js, err := harness.Connect(t, srv, asApp).JetStream(nats.MaxWait(2 * time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
