@@ -12,10 +12,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A copy that lacks entries which the leader's log has cut gets the machine's state
-// instead. The library says when: its snapshot message has no data here and only tells
-// the copy, which then asks the leader for one part after the other, at its own pace. When
-// it has all, the library is given a snapshot of the index that the state is of.
+// A copy that lacks entries which the leader has cut from its log gets the machine's state instead.
+// The Raft library decides when. Its snapshot message carries no data here: it only prompts the
+// copy to request the state from the leader, part by part and at its own pace. Once the copy has
+// all parts, the library is given a snapshot at the index of that state.
 
 const (
 	// maxCatchUps bounds how many groups of a server ask for state at the same time.
@@ -24,34 +24,34 @@ const (
 	answerTicks = 20
 )
 
-// catchUp is how a copy gets the state.
+// catchUp tracks a copy's fetching of the state.
 type catchUp struct {
-	// needed: the machine lacks what the log has cut, or has got only a part. Nothing is
-	// applied, and this member does not ask for votes.
+	// needed: the machine lacks entries that were cut from the log, or has only part of a state.
+	// Nothing is applied, and this member does not ask for votes.
 	needed      bool
 	silentTicks int // since the leader was heard, while needed
 
 	queued      uint64 // the leader whose message came while too many groups were busy, 0 for none
 	busy        bool
-	tries       int    // how often it has begun to ask
+	tries       int    // how often it has started a transfer
 	from        uint64 // the member that is asked
 	number      uint64 // of the last request
-	answered    uint64 // of the last one whose answer has come
+	answered    uint64 // number of the last request that was answered
 	ask         []byte
-	waitedTicks int // ticks since then
+	waitedTicks int // since the last request
 	at          journal.Mark
 	members     members
 	// done: the state is installed, and the library may not know yet.
 	done bool
 }
 
-// handleSnapshot handles the message by which the leader says that its log begins too late for
-// this copy.
+// handleSnapshot handles the leader's message that its log no longer has the entries this copy
+// needs.
 func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	if m.GetTerm() < g.node.BasicStatus().GetTerm() {
 		return
 	}
-	g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: m.From, To: m.To, Term: m.Term}) // it leads
+	g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: m.From, To: m.To, Term: m.Term}) // acknowledge the sender as leader
 	first := m.GetIndex()
 	commit := g.node.BasicStatus().GetCommit()
 	c := &g.catchUp
@@ -78,11 +78,11 @@ func (h *Host) countCatchUps() (n int) {
 	return n
 }
 
-// startCatchUps has groups that wait for their state ask for it, as far as there is room.
+// startCatchUps starts transfers for groups that wait for their state, up to maxCatchUps at a time.
 func (h *Host) startCatchUps() {
 	room := maxCatchUps - h.countCatchUps()
 	for i := 0; i < len(h.awake) && room > 0; i++ {
-		g := h.awake[(i+h.ticks)%len(h.awake)] // one that gets no answer does not hold up the same ones
+		g := h.awake[(i+h.ticks)%len(h.awake)] // rotate, so that an unanswered group does not always block the same others
 		if from := g.chooseSource(); from != raft.None {
 			g.requestState(g.findPeer(from), from)
 			room--
@@ -90,7 +90,8 @@ func (h *Host) startCatchUps() {
 	}
 }
 
-// chooseSource returns the member to ask for the state now, 0 if this copy does not wait for it or reaches none.
+// chooseSource returns the member to ask for the state now, or 0 if this copy needs no state or can
+// reach no member.
 func (g *Group) chooseSource() uint64 {
 	c := &g.catchUp
 	if c.busy || !c.needed && c.queued == 0 || g.err != nil || g.doubt != nil && g.doubt.leader == 0 {
@@ -111,8 +112,8 @@ func (g *Group) chooseSource() uint64 {
 	return from
 }
 
-// requestState begins to ask for the state. Every second time it asks a copy that does not lead: a busy
-// leader, which works ahead, may have no moment in which it can show its state.
+// requestState starts a transfer of the state. Every second attempt goes to a follower: a busy
+// leader works ahead of the commit index, and may never be in a state that it can send.
 func (g *Group) requestState(p *peer, from uint64) {
 	c := &g.catchUp
 	if c.tries++; c.tries%2 == 0 {
@@ -122,8 +123,8 @@ func (g *Group) requestState(p *peer, from uint64) {
 	g.requestNextPart(p)
 }
 
-// findOtherMember returns a member with a whole copy that is not the given one. Without any it
-// returns the given one.
+// findOtherMember returns another member that has a complete copy, or the given member if there is
+// none.
 func (g *Group) findOtherMember(p *peer, from uint64) (*peer, uint64) {
 	for _, m := range g.members.list {
 		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 {
@@ -144,9 +145,9 @@ func (g *Group) requestNextPart(p *peer) {
 	g.host.send(p, &part{kind: partAsk, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.ask})
 }
 
-// sendState sends a part of the state to a copy that catches up. Any member can do that, also one
-// that was elected and does not lead yet: it may need just this copy for it. A leader that works
-// ahead tries again, up to the tick until.
+// sendState sends a part of the state to a copy that is catching up. Any member can do so, even one
+// that was elected and does not lead yet: it may need this very copy before it can lead. A leader
+// that is working ahead retries up to the tick until.
 func (g *Group) sendState(p *peer, x *part, until int) {
 	if g.catchUp.needed || g.doubt != nil || g.applied < g.installed { // after a restart the log may have to catch up with the machine
 		return
@@ -187,7 +188,7 @@ func (g *Group) sendState(p *peer, x *part, until int) {
 	})
 }
 
-// receiveState takes a part of the state.
+// receiveState handles a part of the state that this copy has requested.
 func (g *Group) receiveState(x *part) {
 	c := &g.catchUp
 	if !c.busy || x.from != c.from || x.number != c.number || x.number == c.answered {
@@ -212,13 +213,14 @@ func (g *Group) receiveState(x *part) {
 		g.installPart(x, first)
 		return
 	}
-	// First that is written down: a copy that is killed meanwhile must not go on from a part of a state.
+	// Persist the flag first: a copy that is killed during the transfer must not restart from a partial
+	// state.
 	g.saved.unusable = true
 	g.writeSaved()
 	g.host.staged.installs = append(g.host.staged.installs, func() { g.installPart(x, first) })
 }
 
-// writeSaved has the state of the log written.
+// writeSaved queues g.saved for the next batch of the journal.
 func (g *Group) writeSaved() {
 	g.log.SetState(appendSaved(nil, &g.saved))
 	if err := g.log.Append(nil); err != nil {
@@ -226,7 +228,8 @@ func (g *Group) writeSaved() {
 	}
 }
 
-// noteUsable notes that the machine has a whole state, and that the log goes on from there.
+// noteUsable clears the unusable flag once the machine has a complete state and the log continues from
+// it.
 func (g *Group) noteUsable() {
 	if g.saved.unusable && !g.catchUp.needed && g.installed <= g.log.Last().Index {
 		g.saved.unusable = false
@@ -234,7 +237,7 @@ func (g *Group) noteUsable() {
 	}
 }
 
-// installPart has the machine take a part.
+// installPart passes a part of the state to the machine.
 func (g *Group) installPart(x *part, first bool) {
 	c := &g.catchUp
 	if !c.busy || x.number != c.number || g.err != nil {
@@ -263,7 +266,7 @@ func (g *Group) installPart(x *part, first bool) {
 	g.waiting = nil
 	for _, m := range waiting {
 		if g.err == nil {
-			g.apply(m)
+			g.applyCommitted(m)
 		}
 	}
 	g.reportInstalled()
@@ -281,13 +284,13 @@ func (g *Group) Retry() {
 	g.scheduleWork()
 }
 
-// reportInstalled gives the library a snapshot of the state that was installed. The library takes it
-// only as a message of the leader.
+// reportInstalled gives the library a snapshot of the installed state. The library accepts a
+// snapshot only as a message from the leader.
 func (g *Group) reportInstalled() {
 	if g.err != nil {
 		return
 	}
-	g.work()
+	g.processReady()
 	st := g.node.BasicStatus()
 	if st.Lead == raft.None || st.Lead == g.id {
 		return // the next leader asks for it
@@ -296,7 +299,7 @@ func (g *Group) reportInstalled() {
 	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: snapshot(g.catchUp.at, &g.catchUp.members)})
 }
 
-// replaceLog begins the log anew behind a snapshot that the library has taken.
+// replaceLog restarts the log after a snapshot that the library has accepted.
 func (g *Group) replaceLog(s *pb.Snapshot) error {
 	at := journal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
@@ -306,7 +309,8 @@ func (g *Group) replaceLog(s *pb.Snapshot) error {
 	return g.log.Reset(at, appendSaved(nil, &g.saved))
 }
 
-// answerStateRequests answers those who have asked for the state while this leader worked ahead.
+// answerStateRequests answers the requests for the state that arrived while this leader was working
+// ahead.
 func (g *Group) answerStateRequests() {
 	list := g.stateRequests
 	g.stateRequests = nil
@@ -336,8 +340,8 @@ func (g *Group) tickIncomplete() {
 	}
 }
 
-// remindSilentCopies has the leader's library repeat its snapshot message to copies that are behind
-// and have not asked for the state.
+// remindSilentCopies makes the leader's library repeat its snapshot message to copies that are
+// behind and have not asked for the state.
 func (g *Group) remindSilentCopies() {
 	if g.host.ticks-g.stateSentAt < 2*answerTicks {
 		return

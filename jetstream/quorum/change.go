@@ -12,12 +12,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Want sets which servers shall have a copy. It is called on every copy; the one that leads takes
-// the steps, one at a time: a new server learns first, and when all that are wanted have
-// everything, one change takes them in and the others out. So there are never fewer copies
-// than before, and a majority of the old ones and of the new ones agrees to it.
+// Want sets which servers should have a copy. It is called on every copy, and the leader makes the
+// changes one at a time: a new server joins as a learner, and once all wanted servers have caught
+// up, a single change promotes them and removes the others. So the number of copies never drops
+// along the way, and a majority of both the old and the new members agrees to the change.
 //
-// A server with another disk than before is a new one, and its former member goes.
+// A server whose disk has changed counts as a new server, and its former member is removed.
 func (g *Group) Want(servers []string) {
 	if slices.Equal(g.wanted, servers) {
 		return
@@ -27,7 +27,7 @@ func (g *Group) Want(servers []string) {
 	g.scheduleWork()
 }
 
-// isGrowing reports whether the group has fewer members than are wanted, or some that still learn.
+// isGrowing reports whether the group has fewer members than wanted, or still has learners.
 func (g *Group) isGrowing() bool {
 	return len(g.members.list) < len(g.wanted) || g.members.countVoters() < len(g.members.list)
 }
@@ -39,7 +39,7 @@ func (g *Group) changeNextMember() {
 	}
 	var wanted []uint64
 	var promote, remove []uint64
-	absent := false // somebody who has never been a member
+	absent := false // a wanted server is unreachable and not a member yet
 	for _, server := range g.wanted {
 		disk, here := g.host.diskOf(server)
 		m := g.members.findOnDisk(server, disk)
@@ -48,7 +48,7 @@ func (g *Group) changeNextMember() {
 		case here:
 			g.addLearner(Member{ID: g.members.highestID + 1, Server: server, Disk: disk})
 			return
-		default: // it may come back as who it was
+		default: // it may come back as the same member
 			i := slices.IndexFunc(g.members.list, func(x Member) bool { return x.Server == server })
 			if i < 0 {
 				absent = true
@@ -64,9 +64,9 @@ func (g *Group) changeNextMember() {
 			promote = append(promote, m.ID)
 		}
 	}
-	if absent { // nobody leaves before all are there, but a group that lacks copies takes those that are
+	if absent { // remove nobody until all are present, but promote learners if the group lacks voters
 		if len(promote) > 0 && g.members.countVoters() < len(g.wanted) {
-			g.propose(promote, nil)
+			g.proposeVoters(promote, nil)
 		}
 		return
 	}
@@ -77,8 +77,8 @@ func (g *Group) changeNextMember() {
 	}
 	switch {
 	case len(promote)+len(remove) > 0:
-		g.propose(promote, remove)
-	case !slices.Contains(wanted, g.id): // whoever leads then removes this one
+		g.proposeVoters(promote, remove)
+	case !slices.Contains(wanted, g.id): // the next leader removes this member
 		if r, ok := g.machine.(Resigner); ok {
 			r.Resign()
 		} else {
@@ -87,8 +87,8 @@ func (g *Group) changeNextMember() {
 	}
 }
 
-// membersKnowChange reports whether all members that can be reached have the last change in their
-// logs. Before that another one, or a lost disk, might leave nobody who can be elected.
+// membersKnowChange reports whether all reachable members have the last membership change in their
+// logs. Until then another change, or a lost disk, might leave no member that can be elected.
 func (g *Group) membersKnowChange() bool {
 	at := g.log.Base().Index
 	if n := len(g.changes); n > 0 {
@@ -99,7 +99,7 @@ func (g *Group) membersKnowChange() bool {
 	})
 }
 
-// matchOf returns up to where a member is known to have the log.
+// matchOf returns the highest log index that a member is known to have.
 func (g *Group) matchOf(id uint64) (index uint64) {
 	g.node.WithProgress(func(other uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if other == id {
@@ -109,7 +109,7 @@ func (g *Group) matchOf(id uint64) (index uint64) {
 	return index
 }
 
-// hasLearned reports whether a learner has nearly everything, and takes the rest as it comes.
+// hasLearned reports whether a learner has nearly caught up and is receiving new entries as they come.
 func (g *Group) hasLearned(id uint64) (ok bool) {
 	g.node.WithProgress(func(other uint64, _ raft.ProgressType, pr tracker.Progress) {
 		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxAhead/4 >= g.last
@@ -117,7 +117,7 @@ func (g *Group) hasLearned(id uint64) (ok bool) {
 	return ok
 }
 
-// addLearner proposes a new member, which learns.
+// addLearner proposes to add a member as a learner.
 func (g *Group) addLearner(m Member) {
 	added := members{highestID: m.ID, list: []Member{m}}
 	g.proposeChange(&pb.ConfChangeV2{
@@ -126,8 +126,8 @@ func (g *Group) addLearner(m Member) {
 	})
 }
 
-// propose proposes to count some members and to remove others, in one change.
-func (g *Group) propose(promote, remove []uint64) {
+// proposeVoters proposes to promote some members and to remove others, in one change.
+func (g *Group) proposeVoters(promote, remove []uint64) {
 	c := &pb.ConfChangeV2{}
 	for _, id := range promote {
 		c.Changes = append(c.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeAddNode.Enum(), NodeId: &id})
@@ -140,11 +140,11 @@ func (g *Group) propose(promote, remove []uint64) {
 
 func (g *Group) proposeChange(c *pb.ConfChangeV2) {
 	g.callLibrary(func() error { return g.node.ProposeConfChange(c) })
-	g.work()
+	g.processReady()
 	g.changeIndex = g.last // or an empty entry, if the library has refused it
 }
 
-// applyChange takes a change of members that was agreed on.
+// applyChange applies a committed change of members.
 func (g *Group) applyChange(e *pb.Entry) error {
 	var c pb.ConfChangeV2
 	if err := proto.Unmarshal(e.GetData(), &c); err != nil {
@@ -176,12 +176,12 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	g.members = m
 	g.changes = append(g.changes, change{e.GetIndex(), m})
 	g.host.addPeers(&m)
-	if m.find(g.id) == nil && g.id <= m.highestID { // and is not about to be taken in
+	if m.find(g.id) == nil && g.id <= m.highestID { // a higher ID is yet to be added
 		g.end(ErrRemoved)
 		return nil
 	}
-	// The library counts members as of what it knows to be agreed on. After a restart that
-	// has to be this change: those who have left may not be there to be asked.
+	// The library derives the members from the entries it knows to be committed. After a restart those
+	// must include this change: the removed members may no longer be there to ask.
 	g.saved.commit = max(g.saved.commit, e.GetIndex())
 	g.log.SetState(appendSaved(nil, &g.saved))
 	return g.log.Append(nil)
@@ -198,9 +198,9 @@ func (g *Group) membersAt(index uint64) members {
 	return m
 }
 
-// HandOver has another server lead, the named one or, without a name, the one that has
-// most. The group takes no more work, waits until all that it has is agreed on, and then
-// changes: nothing is taken back.
+// HandOver transfers leadership to the named server or, if server is empty, to the one with the
+// longest log. The group stops accepting proposals and waits until all its entries are committed
+// before the transfer, so nothing is rolled back.
 func (g *Group) HandOver(server string) error {
 	if !g.leads {
 		return ErrNotLeader
@@ -225,7 +225,7 @@ func (g *Group) HandOver(server string) error {
 	return nil
 }
 
-// handOverWhenIdle hands over when nothing is under way any more.
+// handOverWhenIdle transfers leadership once no proposal is outstanding.
 func (g *Group) handOverWhenIdle() {
 	if g.successor != 0 && g.leads && len(g.ahead) == 0 {
 		g.callLibrary(func() error {

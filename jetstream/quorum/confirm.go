@@ -6,15 +6,16 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A leader that was cut off, or stood still, learns only later that another one leads. What it reads from its
-// machine meanwhile may be out of date. An entry that is agreed on proves that it still led; where it has
-// nothing to propose it asks the others, with a round of heartbeats and without any disk (Raft's read index).
+// A leader that was cut off or paused learns only later that it has been replaced, and what it
+// reads from its machine meanwhile may be stale. A committed entry proves that it still led. With
+// nothing to propose, it asks the others in a round of heartbeats, without touching the disk
+// (Raft's read index).
 
-// ConfirmLead asks the other members whether this one still leads, and returns the number of that question.
-// The machine, a Confirmer, hears of it when a majority agrees, and by Follow if none does. It returns 0 if
-// there are servers of an earlier version, which cannot be asked.
+// ConfirmLead asks the other members whether this one still leads, and returns the number of the
+// question. The machine, a Confirmer, gets Confirm when a majority agrees, and Follow otherwise.
+// ConfirmLead returns 0 if some servers run an earlier version, which cannot be asked.
 func (g *Group) ConfirmLead() (question uint64, err error) {
-	if g.work(); !g.leads {
+	if g.processReady(); !g.leads {
 		return 0, ErrNotLeader
 	}
 	if !g.host.opt.AllCurrent() {

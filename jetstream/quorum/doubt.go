@@ -12,51 +12,52 @@ import (
 	"github.com/midge-nats/midge/jetstream/journal"
 )
 
-// Where an operator allows it (sync_interval), members confirm entries that are written and not yet
-// synced, and when the power fails they forget the last of them. Such a member must not vote as if nothing
-// had happened: two of three that have forgotten an entry would elect one of them, and the third one, which
-// has it, would have to give it up. So after a loss of power a member is in doubt until it has what it may
-// have forgotten:
+// If the operator allows it (sync_interval), members confirm entries that are written but not yet
+// synced, and lose the last of them when the power fails. Such a member must not vote as if nothing
+// had happened: two of three members that have lost an entry could elect one of themselves, and the
+// third would have to discard the entry. So after a power loss a member is in doubt until it has
+// recovered what it may have lost:
 //
-//   - It asks all others how far their logs are (partDoubt), and does not hear its leader. That one still
-//     counts on what was confirmed: it forgets how far the copy was, says so (partWord), and goes on from
-//     where the logs agree. The doubt is over when the copy has all that the leader had then.
-//   - If nobody leads, too many members are in doubt. They wait until all others were heard, and vote for
-//     one with the longest log of all. What none has was acknowledged and is lost, as the operator has
-//     allowed for the case that many servers lose power at once. After a minute more than half of the
-//     members are enough.
-//   - A copy that has something else at the same place, because the others have gone on without it after
-//     such a case, gets the state of its leader instead.
+//   - It asks all others where their logs end (partDoubt), and ignores its leader, which still
+//     relies on the earlier confirmations. The leader resets its progress for the member, says so
+//     (partLogEnd), and continues from where the logs agree. The doubt ends when the member has all
+//     that the leader had at that moment.
+//   - If there is no leader, too many members are in doubt. They wait until they have heard from
+//     all others, and vote only for a member with the longest log. Acknowledged entries that no
+//     member has are lost, which the operator has accepted for the case that many servers lose
+//     power at once. After a minute, hearing from more than half of the members is enough.
+//   - A copy that has a different entry at the same index, because the others went on without it
+//     after such a loss, gets its leader's state instead.
 
 const (
 	bootLog = "$boot" // the boot number under which entries may not be synced
 
 	doubtTicks    = 2   // between two questions
-	wordTicks     = 30  // for which an answer counts
+	logEndTicks   = 30  // how long an answer stays valid
 	patienceTicks = 600 // until more than half of the members are enough
 )
 
-// doubt is what a member in doubt knows.
+// doubt is the state of a member in doubt.
 type doubt struct {
-	before uint64 // the last term in which it may have confirmed what it has forgotten
-	ticks  int
-	words  map[uint64]word // by member
+	before  uint64 // the last term in which it may have confirmed entries that it has lost
+	ticks   int
+	logEnds map[uint64]logEnd // by member
 
-	leader  uint64 // the member that leads and has forgotten how far this copy was, 0 for none
+	leader  uint64 // the leader that has reset its progress for this copy, 0 for none
 	term    uint64 // in which it leads
 	enough  uint64 // the index up to which the logs have to agree
-	waiting bool   // for the log to begin anew
-	asked   int    // the tick in which a leader was asked whose message was not taken
+	waiting bool   // for the reset of the log to be written
+	asked   int    // the last tick in which it asked a leader whose message it ignored
 }
 
-// word is what another member has said of its log.
-type word struct {
+// logEnd is where another member has said that its log ends.
+type logEnd struct {
 	last journal.Mark
 	at   int // tick
 }
 
-// beginDoubts marks all groups in the journal as in doubt if the power has failed, and notes whether that
-// matters the next time.
+// beginDoubts marks all groups in the journal as in doubt if the power has failed, and records
+// whether the next start has to check for that.
 func (h *Host) beginDoubts() (err error) {
 	if h.bootLog, err = h.opt.Journal.Create(bootLog); err != nil {
 		return err
@@ -72,7 +73,7 @@ func (h *Host) beginDoubts() (err error) {
 			l := h.opt.Journal.Log(name)
 			s, err := parseSaved(l.State())
 			if err != nil {
-				continue // Restart says so
+				continue // Restart reports the error
 			}
 			s.unsure = true
 			l.SetState(appendSaved(nil, &s))
@@ -90,8 +91,8 @@ func (h *Host) beginDoubts() (err error) {
 // MayHaveForgotten reports whether the groups were in doubt when the host was opened.
 func (h *Host) MayHaveForgotten() bool { return h.forgetful }
 
-// End notes that this run of the server has ended in good order, and that all is on disk. Nothing may be
-// called afterwards.
+// End records that this run of the server has ended cleanly, with everything on disk. No method may
+// be called afterwards.
 func (h *Host) End() error {
 	if h.err != nil || h.writing != nil || len(h.bootLog.State()) == 0 {
 		return nil
@@ -114,15 +115,15 @@ func (g *Group) isUnsynced(entries []*pb.Entry) bool {
 	}
 	for _, e := range entries {
 		if e.GetType() != pb.EntryNormal {
-			return false // who the members are must not be forgotten
+			return false // a change of members must never be lost
 		}
 	}
 	return true
 }
 
-// lastMark returns the last entry that this member has. A machine may have got further than the log before
-// the power failed. The term is not known then: that of the log's last entry is not above it, so nobody has to
-// give up more for a machine than what it has.
+// lastMark returns the last entry that this member has. The machine may have been ahead of the log
+// when the power failed, and then the term is unknown. The term of the log's last entry is used,
+// which is never too high: so no member has to discard more for this machine than the machine has.
 func (g *Group) lastMark() journal.Mark {
 	last := g.log.Last()
 	switch {
@@ -149,13 +150,13 @@ func (g *Group) tickDoubt() {
 	if d.waiting {
 		return
 	}
-	if d.leader != 0 && d.words[d.leader].at+wordTicks < d.ticks {
+	if d.leader != 0 && d.logEnds[d.leader].at+logEndTicks < d.ticks {
 		d.leader, d.term = 0, 0
 	}
 	if d.ticks%doubtTicks == 1 {
 		for i := range g.members.list {
 			if id := g.members.list[i].ID; id != g.id {
-				g.askForWord(id)
+				g.askForLogEnd(id)
 			}
 		}
 	}
@@ -163,7 +164,7 @@ func (g *Group) tickDoubt() {
 		return
 	}
 	if g.installed > g.log.Last().Index {
-		g.work()
+		g.processReady()
 		if g.catchUp.done { // by a state that came with its members
 			g.members = g.catchUp.members
 		}
@@ -174,8 +175,8 @@ func (g *Group) tickDoubt() {
 	}
 }
 
-// askForWord asks another member how far its log is.
-func (g *Group) askForWord(id uint64) {
+// askForLogEnd asks another member where its log ends.
+func (g *Group) askForLogEnd(id uint64) {
 	p := g.findPeer(id)
 	if p == nil {
 		return
@@ -192,8 +193,8 @@ func (g *Group) askForWord(id uint64) {
 	})
 }
 
-// mayLead reports whether a member may ask for votes: one in doubt must have heard of no leader, and of no
-// log that is longer.
+// mayLead reports whether this member may ask for votes. A member in doubt may only if it has heard
+// of no leader and of no longer log.
 func (g *Group) mayLead() bool {
 	if g.catchUp.needed || g.doubt == nil {
 		return !g.catchUp.needed
@@ -205,7 +206,8 @@ func (g *Group) mayLead() bool {
 	return ok && g.doubt.leader == 0 && !isBehind(g.lastMark(), best)
 }
 
-// findLongest returns the end of the longest log of the others, and whether enough of them were heard to know.
+// findLongest returns the end of the longest log among the other members, and whether enough of
+// them have answered to be sure.
 func (g *Group) findLongest() (best journal.Mark, ok bool) {
 	d := g.doubt
 	for _, role := range []Role{Voter, Outgoing} {
@@ -216,8 +218,8 @@ func (g *Group) findLongest() (best journal.Mark, ok bool) {
 				continue
 			}
 			all++
-			w, known := d.words[m.ID]
-			if known = known && w.at+wordTicks >= d.ticks; known && isBehind(best, w.last) {
+			w, known := d.logEnds[m.ID]
+			if known = known && w.at+logEndTicks >= d.ticks; known && isBehind(best, w.last) {
 				best = w.last
 			}
 			if known || m.ID == g.id {
@@ -231,7 +233,7 @@ func (g *Group) findLongest() (best journal.Mark, ok bool) {
 	return best, true
 }
 
-// isTrusted reports whether a member in doubt takes a message.
+// isTrusted reports whether a member in doubt accepts a message.
 func (g *Group) isTrusted(m *pb.Message) bool {
 	d := g.doubt
 	if d.waiting {
@@ -242,28 +244,28 @@ func (g *Group) isTrusted(m *pb.Message) bool {
 		known := m.GetFrom() == d.leader && m.GetTerm() == d.term
 		if !known && d.asked != g.host.ticks {
 			d.asked = g.host.ticks
-			g.askForWord(m.GetFrom()) // who may be nobody that this member has heard of
+			g.askForLogEnd(m.GetFrom()) // the sender may be a member that this one does not know yet
 		}
 		return known
 	case pb.MsgVote, pb.MsgPreVote:
 		best, ok := g.findLongest()
-		if !ok { // all that it knows of may have left since
+		if !ok { // all members that it knows may have left since
 			return d.ticks >= patienceTicks && d.leader == 0
 		}
 		return d.leader == 0 && !isBehind(journal.Mark{Index: m.GetIndex(), Term: m.GetLogTerm()}, best)
 	case pb.MsgTimeoutNow:
 		return false
 	default:
-		return true // answers to what it has asked
+		return true // replies to its own requests
 	}
 }
 
-// answerDoubt tells a member in doubt how far this one's log is, and whether it leads.
+// answerDoubt sends a member in doubt the end of this member's log, and whether this member leads.
 func (g *Group) answerDoubt(p *peer, x *part) {
-	w := &part{kind: partWord, group: g.name, to: x.from, from: g.id, at: g.lastMark()}
+	w := &part{kind: partLogEnd, group: g.name, to: x.from, from: g.id, at: g.lastMark()}
 	st := g.node.BasicStatus()
 	if st.RaftState == raft.StateLeader {
-		// In a later term it has never confirmed anything that it has forgotten.
+		// If the leader's term is later, the member has confirmed nothing in it that it could have lost.
 		forgotten := x.known || x.number < st.GetTerm()
 		if !forgotten && !g.members.isJoint() {
 			g.forgetProgress(x.from)
@@ -277,16 +279,16 @@ func (g *Group) answerDoubt(p *peer, x *part) {
 	g.host.send(p, w)
 }
 
-// hasEntry reports whether the log has an entry, or had it before it was cut. One whose term nobody knows may be
-// another one.
+// hasEntry reports whether the log has an entry, or had it before it was cut. An entry of unknown
+// term does not match: it may be a different one.
 func (g *Group) hasEntry(m journal.Mark) bool {
 	term, ok := g.log.Term(m.Index)
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
 }
 
-// forgetProgress has the library of a leader find out anew how far a member's log is. It does that for new
-// members only: so this one is taken out and in again, without telling anybody. Meanwhile a number that
-// nobody has keeps its place, so that no smaller majority counts.
+// forgetProgress makes the leader's library probe a member's log again. The library does that only
+// for new members, so the member is removed and added back, on this server only. Meanwhile an
+// unused ID holds its place, so that the majority does not shrink.
 func (g *Group) forgetProgress(id uint64) {
 	m := g.members.find(id)
 	if m == nil {
@@ -309,13 +311,13 @@ func (g *Group) forgetProgress(id uint64) {
 	g.scheduleWork()
 }
 
-// hearWord takes what another member says of its log.
-func (g *Group) hearWord(x *part) {
+// receiveLogEnd handles another member's answer to askForLogEnd.
+func (g *Group) receiveLogEnd(x *part) {
 	d := g.doubt
 	if d == nil || d.waiting {
 		return
 	}
-	d.words[x.from] = word{x.at, d.ticks}
+	d.logEnds[x.from] = logEnd{x.at, d.ticks}
 	switch {
 	case x.number == 0 || x.number < g.node.BasicStatus().GetTerm():
 		if d.leader == x.from {
@@ -333,7 +335,7 @@ func (g *Group) hearWord(x *part) {
 	}
 }
 
-// beginLogAnew has the log begin behind a mark, and opens the group again when that is written.
+// beginLogAnew resets the log to begin after a mark, and reopens the group once that is written.
 func (g *Group) beginLogAnew(at journal.Mark, installed uint64) {
 	g.saved.members, g.saved.commit, g.installed, g.doubt.waiting = g.members, at.Index, installed, true
 	if err := g.log.Reset(at, appendSaved(nil, &g.saved)); err != nil {
@@ -344,7 +346,7 @@ func (g *Group) beginLogAnew(at journal.Mark, installed uint64) {
 	g.writes = g.host.staged
 }
 
-// endDoubt notes that this member has everything that it may have forgotten.
+// endDoubt records that this member has recovered everything it may have lost.
 func (g *Group) endDoubt() {
 	g.doubt, g.saved.unsure = nil, false
 	g.writeSaved()

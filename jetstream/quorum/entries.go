@@ -22,17 +22,17 @@ const (
 var (
 	// ErrNotLeader means that this server does not lead the group, or not yet.
 	ErrNotLeader = errors.New("not the leader of the group")
-	// ErrAhead means that too much waits for being agreed on: try again after a Release.
+	// ErrAhead means that too many entries are not agreed on yet: try again after a Release.
 	ErrAhead = errors.New("too much is not agreed on yet")
 	// ErrHandingOver means that the leader is about to hand over.
 	ErrHandingOver = errors.New("the leader of the group is handing over")
 )
 
-// Propose adds an entry to the log, of which entry is told the index; nil is none. The
-// machine has applied it when entry returns, and hears of it by Release or, if it comes to
-// nothing, by Follow.
+// Propose calls entry with the next index and appends the result to the log, unless it is nil. The
+// machine must have applied the entry by the time entry returns. It later gets Release if the entry
+// is agreed on, or Follow if it is not.
 func (g *Group) Propose(entry func(index uint64) []byte) error {
-	g.work() // the library may add entries of its own
+	g.processReady() // the library may add entries of its own
 	switch {
 	case !g.leads:
 		return ErrNotLeader
@@ -54,15 +54,15 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 		return g.err
 	}
 	g.callLibrary(func() error { return g.node.Propose(data) })
-	g.work()
+	g.processReady()
 	if g.leads && g.last != index {
 		g.end(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.last))
 	}
 	return g.err
 }
 
-// work does all that the library wants done.
-func (g *Group) work() {
+// processReady handles everything that the library has ready: writes, committed entries and messages.
+func (g *Group) processReady() {
 	for g.err == nil && g.node.HasReady() {
 		var ready raft.Ready
 		g.callLibrary(func() error {
@@ -79,9 +79,9 @@ func (g *Group) work() {
 			case g.err != nil:
 				return
 			case m.GetTo() == raft.LocalAppendThread:
-				g.write(m)
+				g.writeLog(m)
 			case m.GetTo() == raft.LocalApplyThread:
-				g.apply(m)
+				g.applyCommitted(m)
 			default:
 				g.send(m)
 			}
@@ -90,8 +90,8 @@ func (g *Group) work() {
 	}
 }
 
-// noteLeader informs the machine who leads, before it hears of anything that this one has
-// agreed on.
+// noteLeader reports a change of leader to the machine, before the machine gets any entry from the
+// new leader.
 func (g *Group) noteLeader() {
 	st := g.node.BasicStatus()
 	if g.doubt != nil && st.RaftState == raft.StateLeader {
@@ -112,9 +112,9 @@ func (g *Group) noteLeader() {
 	}
 }
 
-// write puts entries, votes and an installed state into the log. The library's replies about them
-// are sent when they are durable.
-func (g *Group) write(m *pb.Message) {
+// writeLog puts entries, votes and an installed state into the log. The library's replies about
+// them are sent when they are durable.
+func (g *Group) writeLog(m *pb.Message) {
 	h := g.host
 	needed := len(m.GetEntries()) > 0 || m.GetSnapshot() != nil
 	unsynced := m.GetSnapshot() == nil
@@ -177,8 +177,8 @@ func (g *Group) step(m *pb.Message) {
 	g.scheduleWork()
 }
 
-// apply takes what was agreed on.
-func (g *Group) apply(m *pb.Message) {
+// applyCommitted applies the entries that were agreed on.
+func (g *Group) applyCommitted(m *pb.Message) {
 	if g.catchUp.needed {
 		g.waiting = append(g.waiting, m)
 		return
@@ -244,7 +244,7 @@ func (g *Group) send(m *pb.Message) {
 		m = &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Index: &first}
 	}
 	x := &part{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
-	if m.GetType() == pb.MsgApp && len(m.GetEntries()) == 0 && !g.mustTellAgreed(m) {
+	if m.GetType() == pb.MsgApp && len(m.GetEntries()) == 0 && !g.mustSendCommit(m) {
 		g.host.sendLater(p, x)
 		return
 	}
@@ -252,7 +252,7 @@ func (g *Group) send(m *pb.Message) {
 		if d := g.doubt; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.enough {
 			g.endDoubt()
 		}
-		// The library also confirms messages that only say what is agreed on. Nobody waits for that.
+		// The library also confirms messages that only carry the commit index. Nobody waits for those replies.
 		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
 		if at.Term == g.confirmed.Term && at.Index <= g.confirmed.Index {
 			g.host.sendLater(p, x)
@@ -263,10 +263,10 @@ func (g *Group) send(m *pb.Message) {
 	g.host.send(p, x)
 }
 
-// mustTellAgreed reports whether a message without entries, which only says what is agreed on, has to leave at
-// once: because the copy is read, because the members have changed, or because the message looks for where the
-// log of the copy begins to differ.
-func (g *Group) mustTellAgreed(m *pb.Message) bool {
+// mustSendCommit reports whether a message without entries, which only carries the commit index,
+// must be sent at once: because the copy serves reads, because the members have changed, or because
+// the message probes for where the copy's log diverges.
+func (g *Group) mustSendCommit(m *pb.Message) bool {
 	if r, ok := g.machine.(Reader); !ok || r.IsRead() || g.memberChange > 0 && m.GetCommit() >= g.memberChange {
 		return true
 	}
@@ -277,8 +277,8 @@ func (g *Group) mustTellAgreed(m *pb.Message) bool {
 	return !follows
 }
 
-// Synced notes that the machine has everything up to an index on disk: the log may forget
-// it. A copy that lacks some of it then gets the machine's state instead.
+// Synced records that the machine has everything up to an index on disk, so the log may be cut
+// there. A copy that lacks some of those entries then gets the machine's state instead.
 func (g *Group) Synced(index uint64) error {
 	index = min(index, g.applied, g.lastUnneeded())
 	if g.err != nil || index <= g.log.Base().Index || g.doubt != nil && g.doubt.waiting {
@@ -289,11 +289,11 @@ func (g *Group) Synced(index uint64) error {
 	return g.log.Cut(index, appendSaved(nil, &g.saved))
 }
 
-// maxKeptBytes is up to which size a log is kept for copies that are behind.
+// maxKeptBytes is the size up to which a log is kept for copies that are behind.
 const maxKeptBytes = 512 << 20
 
-// lastUnneeded returns the last entry that no copy which can be reached still needs from this log. One that
-// is being given the state needs all that follows it: under load it would never finish otherwise.
+// lastUnneeded returns the last entry that no reachable copy still needs from this log. A copy that is
+// receiving the state needs all entries after that state: under load it would never finish otherwise.
 func (g *Group) lastUnneeded() uint64 {
 	index := g.applied
 	if g.err != nil || g.log.Bytes() > maxKeptBytes {

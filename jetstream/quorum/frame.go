@@ -16,9 +16,9 @@ import (
 //
 //	version 1 | disk 8 | run 8 | place 8 | to 8 | parts...
 //
-// disk, run and place name the sender and say how far its journal is, see peer.go. to is the disk
-// of the receiver: a server that has lost its disk takes nothing that was meant for the member it
-// was before. A part is
+// disk, run and place identify the sender and the position of its journal, see peer.go. to is the
+// sum of the receiver's disk and run: a server that has lost its disk accepts nothing that was
+// meant for its former member. A part is
 //
 //	kind 1 | group: length, name | to | from | ...
 //
@@ -30,23 +30,22 @@ import (
 //	ask:     number | index | length, bytes
 //	state:   number | index | term | members | length, bytes
 //	doubt:   last term | last index | agreed term | agreed index | term | known 1
-//	word:    last term | last index | term, 0 if it does not lead | known 1
+//	log end: last term | last index | term, 0 if it does not lead | known 1
 //	heard:   disk 8 | run 8 | place 8       (without group)
-//	fine:    disk 8 | run 8 | place 8       (without group)
+//	confirmed: disk 8 | run 8 | place 8     (without group)
 //
-// Everything that comes in is checked against these limits, and against what the library
-// would not survive.
+// All input is checked against these limits, and for anything that would make the library panic.
 const (
 	frameVersion = 1
 	frameHead    = 1 + 4*8
 
-	// frameBytes is where a frame is sent off and another one begun.
+	// frameBytes is the size at which a frame is sent and a new one begun.
 	frameBytes = 1 << 20
 	// MaxPartBytes bounds a part of a machine's state.
 	MaxPartBytes = 1 << 20
 	// MaxEntryBytes bounds an entry.
 	MaxEntryBytes = journal.MaxEntryBytes
-	// maxEntries bounds those of one message, which take more memory than bytes.
+	// maxEntries bounds the entries of one message, which take more room in memory than on the wire.
 	maxEntries = 1 << 14
 	// MaxFrameBytes bounds a frame: one entry of the largest size, behind others.
 	MaxFrameBytes = MaxEntryBytes + 2*frameBytes
@@ -57,15 +56,15 @@ type partKind uint8
 const (
 	partMessage   partKind = 1 + iota // of the library
 	partRest                          // the group rests: no more heartbeats
-	partRemoved                       // who gets it is not a member any more
-	partAsk                           // for a part of the state
+	partRemoved                       // the receiver is no longer a member
+	partAsk                           // requests a part of the state
 	partState                         // a part of the state
-	partHeard                         // what was last heard from the one that gets it
-	partConfirmed                     // that this is in its journal
-	partLeftOut                       // who gets it is not a member any more, and what it has may differ (rescue.go)
-	partAlive                         // who sends it takes itself for a member, and is told if it is none
-	partDoubt                         // who sends it may have forgotten something, and asks how far others are (doubt.go)
-	partWord                          // the answer
+	partHeard                         // the last mark heard from the receiver
+	partConfirmed                     // the sender has that mark in its journal
+	partLeftOut                       // the receiver is no longer a member, and its data may differ (rescue.go)
+	partAlive                         // the sender believes it is a member; the receiver answers if it is not
+	partDoubt                         // the sender may have lost entries, and asks where the receiver's log ends (doubt.go)
+	partLogEnd                        // the answer to partDoubt
 )
 
 // Flags of a message.
@@ -74,12 +73,12 @@ const (
 	flagTransfer // the vote is asked for by order of the leader
 )
 
-// campaignTransfer is the context by which the library tells votes of that kind.
+// campaignTransfer is the context by which the library recognizes such vote requests.
 const campaignTransfer = "CampaignTransfer"
 
 var errFrame = errors.New("frame is malformed")
 
-// mark is how far the journal on a disk was in one run of its server.
+// mark is the position of the journal on a disk in one run of its server.
 type mark struct{ disk, run, place uint64 }
 
 func appendMark(b []byte, m mark) []byte {
@@ -102,13 +101,13 @@ type part struct {
 	group    string
 	to, from uint64
 	message  *pb.Message  // message
-	at       journal.Mark // rest, ask, state, doubt, word
+	at       journal.Mark // rest, ask, state, doubt, log end
 	agreed   journal.Mark // doubt: the last entry that the sender knows to be agreed on
-	known    bool         // doubt: it takes messages of the receiver; word: the sender has what was agreed on there
-	number   uint64       // ask, state; doubt, word: a term
+	known    bool         // doubt: the sender accepts the receiver's messages; log end: the sender has the agreed entry
+	number   uint64       // ask, state; doubt, log end: a term
 	members  members      // state
 	data     []byte       // ask, state
-	mark     mark         // heard, fine
+	mark     mark         // heard, confirmed
 }
 
 func appendPart(b []byte, p *part) []byte {
@@ -124,7 +123,7 @@ func appendPart(b []byte, p *part) []byte {
 		b = appendMessage(b, p.message)
 	case partRest:
 		b = u(u(b, p.at.Term), p.at.Index)
-	case partDoubt, partWord:
+	case partDoubt, partLogEnd:
 		b = u(u(b, p.at.Term), p.at.Index)
 		if p.kind == partDoubt {
 			b = u(u(b, p.agreed.Term), p.agreed.Index)
@@ -165,7 +164,7 @@ func readPart(v *store.Varints) (p part, err error) {
 	case partRest:
 		p.at.Term, p.at.Index = v.Uint(), v.Uint()
 	case partRemoved, partLeftOut, partAlive:
-	case partDoubt, partWord:
+	case partDoubt, partLogEnd:
 		p.at = journal.Mark{Term: v.Uint(), Index: v.Uint()}
 		if p.kind == partDoubt {
 			p.agreed = journal.Mark{Term: v.Uint(), Index: v.Uint()}
@@ -193,25 +192,24 @@ func checkPart(v *store.Varints, ok bool) error {
 	return nil
 }
 
-// validName reports whether a group can have a name. Those with a dollar are the host's
-// own logs.
+// validName reports whether name is valid for a group. Names that begin with a dollar sign are the
+// host's own logs.
 func validName(name string) bool {
 	return name != "" && len(name) <= journal.MaxNameBytes && name[0] != '$'
 }
 
-// validMember reports whether a number can be a member's. The highest ones mean something
-// to the library.
+// validMember reports whether id is valid for a member. The library reserves the highest values.
 func validMember(id uint64) bool { return id > 0 && id < math.MaxUint32 }
 
-// fromPeers are the messages that another server may send. All others are the library's
-// own affair.
+// fromPeers are the message types that another server may send. All others are internal to the
+// library.
 var fromPeers = map[pb.MessageType]bool{
 	pb.MsgApp: true, pb.MsgAppResp: true, pb.MsgVote: true, pb.MsgVoteResp: true, pb.MsgPreVote: true, pb.MsgPreVoteResp: true,
 	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
 }
 
-// isHeartbeat reports whether a message is a heartbeat or its answer. Their hint is the library's count of
-// questions whether the leader still leads, 0 if none is open.
+// isHeartbeat reports whether a message is a heartbeat or its answer. Their hint carries the
+// library's counter of read index requests, 0 if none is open.
 func isHeartbeat(kind pb.MessageType) bool {
 	return kind == pb.MsgHeartbeat || kind == pb.MsgHeartbeatResp
 }

@@ -28,9 +28,9 @@ type Group struct {
 
 	dirty   bool   // in Host.dirty
 	resting bool   // not in Host.awake
-	writes  *Batch // the last one that has something of this group, until it is written
+	writes  *Batch // the last batch with data of this group, until it is written
 	idle    int    // ticks since the last change
-	// confirmed is up to where this member has last confirmed to the leader that it has the log.
+	// confirmed is the last log position that this member has confirmed to the leader.
 	confirmed journal.Mark
 
 	// What has been applied.
@@ -41,7 +41,7 @@ type Group struct {
 	waiting   []*pb.Message // to apply, while the machine is being installed
 
 	// Of a leader.
-	leader        string // the one that the machine knows of
+	leader        string // as last reported to the machine
 	leaderSince   int    // the tick when that began
 	leads         bool
 	term          uint64
@@ -51,24 +51,24 @@ type Group struct {
 	asked         uint64   // the last question whether it still leads
 	answered      uint64   // the last one that needs no more answers
 	wanted        []string // servers that shall have a copy
-	changeIndex   uint64   // where the last change of members is that it has proposed
-	memberChange  uint64   // where one is that others may not know to be agreed on, 0 for none
-	successor     uint64   // that it hands over to
+	changeIndex   uint64   // index of the last change of members that it has proposed
+	memberChange  uint64   // index of a change of members that others may not know to be agreed on, 0 for none
+	successor     uint64   // the member that it hands over to
 	handOverTicks int      // ticks left for it
 
 	stateSentAt int    // the tick when a copy was last sent a part of the state
-	shownIndex  uint64 // that this state is of
+	shownIndex  uint64 // the index of that state
 
 	campaignTicks int    // ticks left in which to ask for votes soon
-	newcomer      Member // the last one heard of that is no member yet, as far as is known here
+	newcomer      Member // the last sender that this copy does not know as a member yet
 
 	doubt         *doubt // nil unless this member is in doubt
 	catchUp       catchUp
-	retries       []func() // what the machine does elsewhere
+	retries       []func() // calls to the machine that returned ErrLater
 	stateRequests []func() // for the state, while the leader works ahead
 }
 
-// change is who the members were from an index on.
+// change records the members from an index on.
 type change struct {
 	index   uint64
 	members members
@@ -89,8 +89,8 @@ func (g *Group) Leader() string { return g.leader }
 // Members returns all members, sorted by their numbers.
 func (g *Group) Members() []Member { return slices.Clone(g.members.list) }
 
-// Current reports whether this member has everything that it knows to be agreed on, from a leader
-// that it hears.
+// Current reports whether this member has a leader and has applied everything that it knows to be
+// agreed on.
 func (g *Group) Current() bool {
 	st := g.node.BasicStatus()
 	return g.err == nil && st.Lead != raft.None && !g.catchUp.needed && g.doubt == nil && g.applied == st.GetCommit()
@@ -101,7 +101,7 @@ type Copy struct {
 	Member
 	// Lag is how many entries it has not confirmed.
 	Lag uint64
-	// Silent is since when it has not been heard from, at most.
+	// Silent is an upper bound on the time since it was last heard from.
 	Silent time.Duration
 	// Gone is set while its server cannot be reached.
 	Gone bool
@@ -132,8 +132,8 @@ func (g *Group) Copies() (list []Copy) {
 // FounderID is the number of the member that begins a group.
 const FounderID = 1
 
-// Found begins a group that has never been, with one member on this server. Others are
-// taken in by Want. The log begins behind what the machine has applied.
+// Found creates a new group with one member, on this server. Want adds others. The log begins after
+// the last entry that the machine has applied.
 func (h *Host) Found(name string, machine Machine) (*Group, error) {
 	if h.err != nil {
 		return nil, h.err
@@ -142,7 +142,7 @@ func (h *Host) Found(name string, machine Machine) (*Group, error) {
 		return nil, fmt.Errorf("found group %q: the name is taken, or none", name)
 	}
 	s := saved{id: FounderID, term: 1, members: members{highestID: FounderID, list: []Member{{ID: FounderID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
-	g, err := h.create(name, machine, s)
+	g, err := h.newGroup(name, machine, s)
 	if err != nil {
 		return nil, fmt.Errorf("found group %s: %w", name, err)
 	}
@@ -166,15 +166,15 @@ func (h *Host) Restart(name string, machine Machine) (*Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("restart group %s: %w", name, err)
 	}
-	g, err := h.create(name, machine, s)
+	g, err := h.newGroup(name, machine, s)
 	if err != nil {
 		return nil, fmt.Errorf("restart group %s: %w", name, err)
 	}
 	return g, g.start()
 }
 
-// join makes a member of this server in a group that has taken it in.
-func (h *Host) join(x *part) *Group {
+// joinGroup creates this server's member of a group that has added it.
+func (h *Host) joinGroup(x *part) *Group {
 	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (h *Host) join(x *part) *Group {
 	if machine == nil {
 		return nil
 	}
-	g, err := h.create(x.group, machine, saved{id: x.to})
+	g, err := h.newGroup(x.group, machine, saved{id: x.to})
 	if err == nil {
 		err = g.log.Reset(journal.Mark{}, appendSaved(nil, &g.saved))
 	}
@@ -201,7 +201,7 @@ func (h *Host) join(x *part) *Group {
 	return g
 }
 
-func (h *Host) create(name string, machine Machine, s saved) (*Group, error) {
+func (h *Host) newGroup(name string, machine Machine, s saved) (*Group, error) {
 	l, err := h.opt.Journal.Create(name)
 	if err != nil {
 		return nil, err
@@ -209,13 +209,13 @@ func (h *Host) create(name string, machine Machine, s saved) (*Group, error) {
 	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, installed: machine.Applied()}, nil
 }
 
-// start begins where the log does: what the machine has already is passed over, but for
-// changes of members.
+// start opens the Raft node at the base of the log. Entries that the machine already has are
+// skipped, except for changes of members.
 func (g *Group) start() error {
 	base := g.log.Base()
 	g.applied, g.last, g.members = base.Index, g.log.Last().Index, g.saved.members
 	if g.saved.unsure {
-		g.doubt = &doubt{before: g.saved.term, words: make(map[uint64]word)}
+		g.doubt = &doubt{before: g.saved.term, logEnds: make(map[uint64]logEnd)}
 	}
 	if g.saved.unusable {
 		g.installed = 0
@@ -245,8 +245,8 @@ func (g *Group) start() error {
 	return g.err
 }
 
-// callLibrary does something with the library, which panics where it finds its log wrong, and
-// after some messages that it does not expect. That ends this group and no other.
+// callLibrary runs f, which calls the library. The library panics when it finds its log
+// inconsistent, and on some unexpected messages; such a panic ends this group and no other.
 func (g *Group) callLibrary(f func() error) {
 	if g.err != nil {
 		return
@@ -261,8 +261,8 @@ func (g *Group) callLibrary(f func() error) {
 	}
 }
 
-// end takes the group off this server. Its log stays; of one who was removed only the
-// number does, and of one who was left out too, after Drop.
+// end stops the group on this server and keeps its log. For a removed member only the ID is kept;
+// the same goes for one that was left out, after AbandonMember.
 func (g *Group) end(err error) {
 	if g.err != nil {
 		return
@@ -284,7 +284,7 @@ func (g *Group) end(err error) {
 	g.machine.End(err)
 }
 
-// scheduleWork has the next Work look at the group.
+// scheduleWork queues the group for the next Work.
 func (g *Group) scheduleWork() {
 	if !g.dirty {
 		g.dirty = true

@@ -527,7 +527,7 @@ func FuzzFrame(f *testing.F) {
 		{kind: partHeard, mark: mark{7, 8, 9}}, {kind: partRest, group: "g", to: 1, from: 2, at: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
 		{kind: partAsk, group: "g", to: 1, from: 2, number: 1, at: journal.Mark{Index: 7}, data: []byte("ask")},
 		{kind: partDoubt, group: "g", to: 1, from: 2, at: at, agreed: at, number: 3, known: true},
-		{kind: partWord, group: "g", to: 1, from: 2, at: at, number: 3},
+		{kind: partLogEnd, group: "g", to: 1, from: 2, at: at, number: 3},
 		{kind: partState, group: "g", to: 1, from: 2, number: 1, at: at, members: m, data: []byte("state")},
 		{kind: partMessage, group: "g", to: 1, from: 2, message: app},
 	} {

@@ -17,25 +17,24 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
-// What ticks are counted for.
+// Intervals and timeouts, in ticks.
 const (
 	electionTicks  = 10 // without a leader, and up to twice that
 	heartbeatTicks = 1
-	goneTicks      = 15 // without a frame, until a server is taken for gone
+	goneTicks      = 15 // without a frame, until a server counts as gone
 	restTicks      = 20 // without anything new, until a group rests
-	heardTicks     = 10 // between notes of what was heard
+	heardTicks     = 10 // between writes of the other servers' marks
 )
 
 // Options are what a host needs. All are required.
 type Options struct {
-	Server    string // the name of this one
+	Server    string // the name of this server
 	Journal   *journal.Journal
 	Transport Transport
-	// Join returns a new machine for a group that has taken this server in, nil if it
-	// must not be here, or not yet.
+	// Join returns a new machine for a group that has added this server, or nil if the group must not
+	// be here, or not yet.
 	Join func(group string) Machine
-	// Boot is a number that changes when the machine starts and what was not synced is gone, 0 if that is
-	// not known.
+	// Boot is a number that changes when the computer restarts and unsynced data is lost, 0 if unknown.
 	Boot uint64
 	// Unsynced is set if entries may be confirmed before they are synced, in a journal that allows it.
 	Unsynced bool
@@ -53,23 +52,23 @@ type Host struct {
 	heardChanged bool   // in heard, not written down yet
 	heardLog     *journal.Log
 	bootLog      *journal.Log
-	untold       bool // groups have written something that self.place does not say yet
+	untold       bool // groups have written something that self.place does not cover yet
 	forgetful    bool // the power has failed since this server confirmed what was not synced
 
 	groups  []*Group // by name
 	awake   []*Group // those with a clock
 	dirty   []*Group // those with something to do
 	peers   []*peer  // by name
-	staged  *Batch   // what waits for the next one
+	staged  *Batch   // collects the next batch
 	writing *Batch   // the one under way
 	ticks   int
 	err     error
-	// requests is the number of the last part of a state that was asked for. It begins anywhere, so that no
-	// late answer to an earlier run is taken for one to this.
+	// requests numbers the requests for parts of a state. It starts at a random value, so that a late
+	// answer to an earlier run is not mistaken for an answer to this one.
 	requests uint64
 }
 
-// Batch is what has to be on disk before others hear of it.
+// Batch is data that must be on disk before other servers hear of it.
 type Batch struct {
 	journal *journal.Batch
 	groups  []*Group
@@ -79,7 +78,7 @@ type Batch struct {
 	installs  []func() // parts of states that wait for it
 }
 
-// reply is a message of a group that speaks of what is in a batch.
+// reply is a group's message that may be sent only after a batch is written.
 type reply struct {
 	group   *Group
 	message *pb.Message
@@ -89,11 +88,11 @@ type reply struct {
 // can be tried again.
 func (b *Batch) Write() error { return b.journal.Write() }
 
-// WaitsForDisk reports whether Write does, which takes a while.
+// WaitsForDisk reports whether Write waits for the disk, which takes a while.
 func (b *Batch) WaitsForDisk() bool { return b.journal.WaitsForDisk() }
 
-// Open opens the groups' host on a journal. It writes, to tell this run of the server from
-// others. The groups in the journal are opened by Restart.
+// Open opens the groups' host on a journal, and writes a record that distinguishes this run of the
+// server from others. The groups in the journal are opened by Restart.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, staged: &Batch{}, requests: random() >> 32}
 	if err := h.startRun(); err != nil {
@@ -135,7 +134,7 @@ func (h *Host) startRun() error {
 	return nil
 }
 
-// random returns a number that nobody else has.
+// random returns a random number that is never 0, for use as an identity.
 func random() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -236,8 +235,8 @@ func (h *Host) Tick() {
 	h.startCatchUps()
 }
 
-// Receive takes a frame from another server, and keeps it. What is malformed is dropped,
-// with an error that says so.
+// Receive handles a frame from another server, and keeps the slice. Malformed input is dropped with
+// an error.
 func (h *Host) Receive(from string, frame []byte) error {
 	if h.err != nil {
 		return nil
@@ -275,7 +274,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 	return nil
 }
 
-// heardFrom notes that a server is there.
+// heardFrom records that a frame has come from a server.
 func (h *Host) heardFrom(p *peer, now mark) {
 	p.silent = 0
 	if p.run != now.run {
@@ -283,7 +282,7 @@ func (h *Host) heardFrom(p *peer, now mark) {
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
-		h.handleServerLost(p) // it was not missed, but its members are gone with its journal
+		h.handleServerLost(p) // it never fell silent, but its members are gone with its journal
 	}
 	if p.gone || before != now.disk {
 		h.handleServerBack(p)
@@ -294,27 +293,27 @@ func (h *Host) heardFrom(p *peer, now mark) {
 func (h *Host) dispatch(p *peer, x *part) {
 	g := h.Group(x.group)
 	if g == nil {
-		g = h.join(x)
+		g = h.joinGroup(x)
 	}
 	switch {
 	case g == nil || g.err != nil:
 	case g.id == x.to:
-		g.receive(p, x)
-	case g.id < x.to: // it is taken in again as somebody else, and hears what it was before that
+		g.receivePart(p, x)
+	case g.id < x.to: // this server was added again under a new ID: announce the old one, to be told that it is removed
 		h.send(p, &part{kind: partAlive, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescued && g.members.find(x.from) == nil:
 		g.rejectFormerMember(p, x.from) // it knows this one by an older number
 	}
 }
 
-// Work does what the calls before have made possible, and returns what has to be written
-// for it to go on: nil if there is nothing, or a batch is under way.
+// Work processes what the earlier calls have queued, and returns the batch that must be written
+// next, or nil if there is none or one is being written.
 func (h *Host) Work() *Batch {
 	for len(h.dirty) > 0 {
 		g := h.dirty[0]
 		h.dirty = h.dirty[1:]
 		g.dirty = false
-		if g.work(); g.leads && g.isGrowing() {
+		if g.processReady(); g.leads && g.isGrowing() {
 			g.changeNextMember() // without waiting for a tick: somebody may wait for a new stream
 		}
 	}
@@ -349,7 +348,7 @@ func (h *Host) Written(b *Batch, err error) {
 	}
 	h.opt.Journal.Finish(b.journal)
 	h.untold = h.untold || len(b.groups) > 0
-	if h.untold && b.WaitsForDisk() { // marks of other servers alone are no progress worth telling
+	if h.untold && b.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
 		h.self.place, h.untold = h.opt.Journal.Place(), false
 	}
 	for _, g := range b.groups {

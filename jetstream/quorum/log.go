@@ -20,13 +20,13 @@ type saved struct {
 	vote    uint64
 	commit  uint64 // may be behind
 	members members
-	// removed: this member is no more, and must not come back on the word of a leader
-	// that does not know. Without its log it would vote for anybody.
+	// removed: this member was removed, and a leader that does not know that must not bring it back.
+	// Without its log it would vote for anybody.
 	removed bool
 	// unsure: this member may have forgotten entries that it has confirmed (doubt.go).
 	unsure bool
-	// unusable: what the machine has must not be used, because it is a part of a state, or differs from what
-	// the others have.
+	// unusable: the machine's data must not be used, because it is a partial state or differs from the
+	// other copies.
 	unusable bool
 }
 
@@ -73,13 +73,13 @@ func parseSaved(b []byte) (s saved, err error) {
 	return s, nil
 }
 
-// storage shows a group's log to the library. It has what is on its way to disk, too: the
-// library asks for that only when it knows that it got there.
+// storage presents a group's log to the library. It includes entries that are still on their way to
+// disk: the library asks for them only when it knows that they are written.
 type storage struct{ *Group }
 
 // InitialState implements raft.Storage.
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
-	// The machine may know of more that was agreed on than was noted.
+	// The machine may be ahead of the saved commit index.
 	commit := min(max(s.saved.commit, s.log.Base().Index, s.installed), s.log.Last().Index)
 	return &pb.HardState{Term: &s.saved.term, Vote: &s.saved.vote, Commit: &commit}, s.saved.members.confState(), nil
 }
@@ -116,7 +116,7 @@ func (s storage) LastIndex() (uint64, error) { return s.log.Last().Index, nil }
 // FirstIndex implements raft.Storage.
 func (s storage) FirstIndex() (uint64, error) { return s.log.Base().Index + 1, nil }
 
-// Snapshot implements raft.Storage. It has no data: who gets it asks for the state
+// Snapshot implements raft.Storage. The snapshot has no data: its receiver asks for the state
 // (catchup.go).
 func (s storage) Snapshot() (*pb.Snapshot, error) {
 	term, ok := s.log.Term(s.applied)
@@ -139,8 +139,8 @@ func fromRaft(e *pb.Entry) journal.Entry {
 	return journal.Entry{Mark: journal.Mark{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
 }
 
-// logger takes what the library says. Its panics end the group that they are about, see
-// Group.call.
+// logger discards the library's log lines. Its panics end the group concerned, see
+// Group.callLibrary.
 type logger struct{}
 
 func (logger) Debug(...any)              {}

@@ -25,7 +25,7 @@ type Member struct {
 	Role   Role
 }
 
-// Role is what a member counts for. While members change it may have two.
+// Role says in which majorities a member counts. During a change of members it may have two roles.
 type Role uint8
 
 // The roles.
@@ -37,21 +37,22 @@ const (
 	allRoles = Voter | Outgoing | Learner | Demoted
 )
 
-// members is who belongs to a group as of one entry.
+// members is the membership of a group as of one entry.
 type members struct {
 	highestID uint64 // the highest number that a member ever had
-	// rescued is the number of the member that went on alone last, 0 for none: those with lower ones
-	// are left out.
+	// rescued is the ID of the member that was rescued last, 0 for none. Members with lower IDs are
+	// left out.
 	rescued uint64
 	list    []Member
 }
 
 var errMembers = errors.New("list of members is malformed")
 
-// rescuedFlag is added to the count of members where the number of the rescued one follows.
+// rescuedFlag is added to the count of members when the ID of the rescued member follows.
 const rescuedFlag = 64
 
-// appendMembers writes members as top | n | rescued, if there was one | (id, server: length, bytes, disk 8, role 1)...
+// appendMembers writes members as highest id | n | rescued, if any | (id, server: length, bytes,
+// disk 8, role 1)...
 func appendMembers(b []byte, m *members) []byte {
 	u := binary.AppendUvarint
 	if b = u(b, m.highestID); m.rescued > 0 {
@@ -130,7 +131,7 @@ func (m *members) isJoint() bool {
 	return slices.ContainsFunc(m.list, func(x Member) bool { return x.Role&(Outgoing|Demoted) != 0 })
 }
 
-// confState returns the members as the library has them.
+// confState returns the members in the library's form.
 func (m *members) confState() *pb.ConfState {
 	c := &pb.ConfState{}
 	for _, x := range m.list {
@@ -153,7 +154,7 @@ func (m *members) confState() *pb.ConfState {
 	return c
 }
 
-// withChange returns the members after a change: c says who is left, added who is new.
+// withChange returns the members after a change: c has the resulting roles, added the new members.
 func (m *members) withChange(c *pb.ConfState, added *members) (members, error) {
 	n := members{highestID: max(m.highestID, added.highestID), rescued: max(m.rescued, added.rescued)}
 	for _, set := range []struct {

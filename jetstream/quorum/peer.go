@@ -15,25 +15,24 @@ import (
 // somebody restores an old copy of it or of the whole machine. So each server remembers how far
 // the journals of the others were.
 //
-// Each journal has an identity (the disk) and a list of the runs of its server, with the
-// place where each run began. Each frame names the disk and the run of its sender, and the
-// place that its journal has reached. When a server hears from another run than before, it
-// ignores the frame and answers with the last mark that it knows. If the sender finds that mark
-// in its journal it confirms that, and is listened to from then on. If not, its disk was set
-// back: all its groups end with ErrSetBack. Each frame also says for which run of its receiver
-// it is, because a frame for an earlier run may rely on entries that the receiver has lost since.
+// Each journal has an identity (the disk) and a list of its server's runs, with the place where
+// each run began. Each frame names the disk and the run of its sender, and the place that its
+// journal has reached. When a server gets a frame from a new run, it ignores the frame and answers
+// with the last mark that it knows. If the sender finds that mark in its journal, it confirms it,
+// and its frames are accepted from then on. If not, its disk was set back, and all its groups end
+// with ErrSetBack. Each frame also names the run of its receiver, because a frame for an earlier
+// run may rely on entries that the receiver has lost since.
 //
 // The marks of others are written down each second. So a disk that was set back goes unnoticed
 // only if the other servers, too, were killed within a second.
 
-// ErrSetBack means that the journal has gone back in time. It must not be used any more:
-// journal.SetAside, and open a new one, with which the server becomes another member of
-// its groups.
+// ErrSetBack means that the journal has gone back in time and must not be used any more. Call
+// journal.SetAside and open a new journal, with which the server joins its groups as a new member.
 var ErrSetBack = errors.New("journal has less than other servers have heard of it")
 
 const (
 	diskLog  = "$disk"  // this journal's identity and runs
-	heardLog = "$heard" // what was heard of others
+	heardLog = "$heard" // the marks of other servers
 
 	// maxRuns and maxHeard bound what is remembered. A mark of an older run counts as lost, which
 	// is safe.
@@ -47,16 +46,16 @@ type run struct{ id, place uint64 }
 // peer is another server.
 type peer struct {
 	name   string
-	disk   uint64 // that it has now, 0 if unknown
+	disk   uint64 // its current disk, 0 if unknown
 	run    uint64 // the last one that was accepted
 	out    []byte // the frame that is being filled
-	urgent bool   // it has something that the other one does not know
+	urgent bool   // out must be sent by the next Work
 	sent   bool   // since the last tick
-	silent int    // ticks since something came
+	silent int    // ticks since its last frame
 	gone   bool
 }
 
-// identity returns what diskLog holds: disk | runs: n, (id, place)...; all 8 bytes but n.
+// identity returns what diskLog holds: disk | (run id, place)...; 8 bytes each.
 func (h *Host) identity() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, h.self.disk)
 	for _, r := range h.runs {
@@ -92,8 +91,8 @@ func (h *Host) hasMark(m mark) bool {
 	return m.place <= end
 }
 
-// acceptRun reports whether to listen to a server, whose journal is at the mark now. If not, it is
-// sent the mark that it has to confirm first.
+// acceptRun reports whether to accept frames from a server whose journal is at the mark now. If
+// not, it sends the server the mark that it has to confirm first.
 func (h *Host) acceptRun(p *peer, now mark) bool {
 	i := slices.IndexFunc(h.heard, func(m mark) bool { return m.disk == now.disk })
 	switch {
@@ -113,7 +112,7 @@ func (h *Host) acceptRun(p *peer, now mark) bool {
 	return true
 }
 
-// confirmRun notes that a server has found its known mark in its journal: its new run is listened to.
+// confirmRun accepts a server's new run after the server has found the known mark in its journal.
 func (h *Host) confirmRun(p *peer, now, known mark) {
 	i := slices.IndexFunc(h.heard, func(m mark) bool { return m == known })
 	if i < 0 || known.disk != now.disk || known.run == now.run {
@@ -125,7 +124,7 @@ func (h *Host) confirmRun(p *peer, now, known mark) {
 	h.handleServerBack(p)
 }
 
-// writeHeard has the marks of other servers written with the next batch.
+// writeHeard queues the marks of other servers for the next batch.
 func (h *Host) writeHeard() {
 	if !h.heardChanged {
 		return
@@ -220,8 +219,8 @@ func (h *Host) handleServerBack(p *peer) {
 	}
 }
 
-// NoteGone notes that a server cannot be reached: its connection is closed, and it takes no
-// new one. Without it that is found out after GoneTicks.
+// NoteGone records that a server cannot be reached: its connection is closed, and it accepts no new
+// one. Without this call that is noticed after goneTicks.
 func (h *Host) NoteGone(server string) {
 	if server == h.opt.Server {
 		return

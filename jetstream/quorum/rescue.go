@@ -11,14 +11,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/journal"
 )
 
-// A group that has lost more than half of its members for good can elect nobody. Rescue has one
-// that is left go on alone, with everything in its log, agreed on or not. It adds an entry
-// behind which there is one member, whose number is above all that there were.
+// A group that has lost more than half of its members for good cannot elect a leader. Rescue lets a
+// surviving member go on alone, with everything in its log, agreed on or not. It appends an entry
+// after which the group has one member, whose ID is higher than all earlier ones.
 //
-// Whoever has a lower number is left out: its machine may have something else at the same
-// index. When it speaks to a member it is told so, before it can be elected, because it has to ask that
-// member for its vote. Its group ends with ErrLeftOut and stays in the journal, so nobody
-// can take it in, until its machine is out of the way (AbandonMember).
+// Members with a lower ID are left out: their machines may have different data at the same index.
+// Such a member learns that as soon as it contacts a current member, and so before it can be
+// elected, because it needs that member's vote. Its group ends with ErrLeftOut and stays in the
+// journal, so that it cannot be added again until its machine is out of the way (AbandonMember).
 //
 // Two members that cannot hear each other may both be rescued. When they meet, the one with the
 // higher number stays.
@@ -29,17 +29,17 @@ var ErrLeftOut = fmt.Errorf("%w, which has gone on without its copy", ErrRemoved
 
 var errRescuing = errors.New("the group is about to go on alone")
 
-// rescueSpread is how far apart the numbers are that rescued members get.
+// rescueSpread is the range from which the ID of a rescued member is drawn.
 const rescueSpread = 1 << 20
 
-// Rescue has this server's member of a group go on alone. It is refused while the group has a
-// leader, or could elect one. The member leads soon after the next batch is written.
+// Rescue lets this server's member of a group go on alone. It is refused while the group has a
+// leader or could elect one. The member leads soon after the next batch is written.
 func (h *Host) Rescue(name string) error {
 	g := h.Group(name)
 	if g == nil || h.err != nil {
 		return errors.Join(fmt.Errorf("group %s has no copy on this server that is open", name), h.err)
 	}
-	g.work()
+	g.processReady()
 	if err := g.checkRescue(); err != nil {
 		return err
 	}
@@ -82,8 +82,8 @@ func (g *Group) checkRescue() error {
 	return nil
 }
 
-// lostTicks is for how long a server has to be silent until its member counts as lost: one that
-// restarts is back before.
+// lostTicks is how long a server must be silent before its member counts as lost. A server that
+// merely restarts is back sooner.
 const lostTicks = 50
 
 // lacksMajority reports whether too many members are lost to elect a leader: half of them, or half of
@@ -127,7 +127,8 @@ func (g *Group) beginAnew() {
 	}
 }
 
-// applyRescue has the library go on with one member. Every copy does the same when it gets there.
+// applyRescue reduces the library's configuration to one member. Every copy does so when it applies
+// the rescue entry.
 func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
 	steps := []*pb.ConfChangeV2{{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: &alone}}}}
 	if g.members.isJoint() {
@@ -182,8 +183,8 @@ func (g *Group) endLeftOut() {
 	g.end(ErrLeftOut)
 }
 
-// AbandonMember notes that the machine of this server's member is gone for good. The others may take
-// the server in again, as a new member with a new machine.
+// AbandonMember records that the machine of this server's member is gone for good. The others may
+// add the server again, as a new member with a new machine.
 func (h *Host) AbandonMember(name string) error {
 	l := h.opt.Journal.Log(name)
 	if l == nil || h.Group(name) != nil || !validName(name) {

@@ -8,10 +8,10 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A group that nobody uses rests: it has no clock and sends nothing. Its leader decides that when
-// all copies have everything, and tells them. The group wakes with the next message, and when one
-// of its servers is lost. A member that has missed the leader's word misses its heartbeats too,
-// asks for votes, and so wakes the others.
+// An idle group rests: it has no clock and sends nothing. Its leader decides that when all copies
+// have everything, and notifies them. The group wakes with the next message, or when one of its
+// servers is lost. A member that missed the notice then misses the heartbeats, asks for votes, and
+// so wakes the others.
 
 // tick advances the clock of a group that is awake by a tenth of a second.
 func (g *Group) tick() {
@@ -43,7 +43,7 @@ func (g *Group) tick() {
 func (g *Group) tickLeader() {
 	g.endHandOver()
 	g.changeNextMember()
-	g.work() // its heartbeat leaves first
+	g.processReady() // its heartbeat leaves first
 	if g.applied >= g.memberChange {
 		g.memberChange = 0
 	}
@@ -58,8 +58,8 @@ func (g *Group) tickLeader() {
 	}
 }
 
-// endHandOver goes on leading when another server does not take over in time. The machine is told,
-// since it has not been able to propose anything meanwhile.
+// endHandOver resumes leading when no other server takes over in time. It notifies the machine,
+// which could not propose anything meanwhile.
 func (g *Group) endHandOver() {
 	if g.handOverTicks == 0 {
 		return
@@ -151,12 +151,12 @@ func (g *Group) wakeOthers() {
 	}
 }
 
-// hasServer reports whether the group is on a server, or shall be.
+// hasServer reports whether a server has a member of the group, or is wanted as one.
 func (g *Group) hasServer(server string) bool {
 	return slices.Contains(g.wanted, server) || slices.ContainsFunc(g.members.list, func(m Member) bool { return m.Server == server })
 }
 
-// handleServerLost handles that a server is gone, or was started anew.
+// handleServerLost reacts to a server that is gone or has restarted.
 func (g *Group) handleServerLost(server string) {
 	if !g.hasServer(server) || g.err != nil {
 		return
@@ -200,8 +200,8 @@ func (g *Group) campaignSoon() {
 	}
 }
 
-// receive takes a part from another member.
-func (g *Group) receive(p *peer, x *part) {
+// receivePart handles a part from another member.
+func (g *Group) receivePart(p *peer, x *part) {
 	if m := g.members.find(x.from); m != nil && (m.Server != p.name || m.Disk != p.disk) {
 		return
 	} else if m == nil {
@@ -225,8 +225,8 @@ func (g *Group) receive(p *peer, x *part) {
 	case partDoubt:
 		g.wake()
 		g.answerDoubt(p, x)
-	case partWord:
-		g.hearWord(x)
+	case partLogEnd:
+		g.receiveLogEnd(x)
 	case partAsk:
 		g.wake()
 		g.sendState(p, x, g.host.ticks+answerTicks)
@@ -253,7 +253,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		}
 	case pb.MsgHeartbeat:
 		if m.GetCommit() > g.last {
-			g.work()
+			g.processReady()
 		}
 		if m.GetCommit() > g.last && m.GetTerm() >= g.node.BasicStatus().GetTerm() {
 			g.host.fail(ErrSetBack) // the leader knows that this member had it
@@ -273,7 +273,7 @@ func (g *Group) findPeer(id uint64) *peer {
 	if m == nil && g.newcomer.ID == id && id != 0 {
 		m = &g.newcomer
 	}
-	if m == nil || m.Server == g.host.opt.Server { // itself, or who it was on another disk
+	if m == nil || m.Server == g.host.opt.Server { // this member, or its predecessor on another disk
 		return nil
 	}
 	if p := g.host.peer(m.Server); p.disk == m.Disk {

@@ -2,90 +2,90 @@ package quorum
 
 import "errors"
 
-// Machine is what a group keeps the same on all its servers: a stream, or the list of
-// them. Its methods are called on the host's goroutine, and must not call the group.
+// Machine is the state machine that a group replicates: a stream, or the list of streams. Its
+// methods are called on the host's goroutine, and must not call the group.
 //
-// The copy that leads works ahead: it applies what it proposes at once, and hears by
-// Release what has been agreed on. What it does for others waits for that.
+// The leader works ahead: it applies what it proposes at once, and learns through Release what has
+// been agreed on. Effects that others can see wait for Release.
 type Machine interface {
-	// Applied returns the index of the last entry in it. It is asked when the group is
-	// opened. A new machine has 0, and so has one that was installed only in part.
+	// Applied returns the index of the last entry applied. It is called when the group is opened. A new
+	// or partly installed machine returns 0.
 	Applied() uint64
-	// Redo applies an entry that was agreed on and is not its own work.
+	// Redo applies an agreed entry that this machine did not propose.
 	Redo(index uint64, entry []byte) error
-	// Release is called when its own work is agreed on up to an index.
+	// Release is called when the machine's own proposals are agreed on up to an index.
 	Release(index uint64) error
-	// Lead is called when it leads from now on, and has everything that came before.
+	// Lead is called when this copy becomes the leader and has applied all earlier entries.
 	Lead(term uint64)
-	// Follow is called when it does not lead, with the server that does, "" if none is known. It
-	// takes back what was not released.
+	// Follow is called when this copy does not lead, with the leader's server, "" if unknown. The
+	// machine rolls back what was not released.
 	Follow(leader string)
-	// State returns a part of its state for a copy that has to catch up: of the state as
-	// of an index, which is the last one that it has applied when ask is nil. That is
-	// so for the first part; for the others ask is what Install has returned there. A
-	// part has at most MaxPartBytes. After an error the other copy begins again.
+	// State returns a part of the state as of an index, for a copy that has to catch up. For the first
+	// part ask is nil and index is the last one applied; for later parts ask is what Install returned
+	// on that copy. A part has at most MaxPartBytes. After an error the other copy starts over.
 	State(index uint64, ask []byte) (part []byte, err error)
-	// Install takes a part of another copy's state, which replaces its own. It returns
-	// what to ask for next, nil if it has all, and has it on disk: the log then begins
-	// behind index, which is what Applied returns. first is true for the first part, also
-	// after others that led nowhere.
+	// Install takes a part of another copy's state, which replaces this machine's. It returns what to
+	// ask for next, or nil once the whole state is on disk: the log then begins after index, and
+	// Applied returns index. first is true for the first part of a transfer, also after an abandoned
+	// one.
 	Install(index uint64, part []byte, first bool) (ask []byte, err error)
-	// State and Install return ErrLater while the work is done on another goroutine. They are
-	// called again, with the same, after Retry; but ask is empty then, and not nil, where it was
-	// nil: the state is to be as of the first call.
+	// State and Install return ErrLater while the work is done on another goroutine. After Retry they
+	// are called again with the same arguments, except that a nil ask becomes empty: the state must be
+	// as of the first call.
 
 	// End is called when the group has ended on this server, with the reason.
 	End(err error)
 }
 
-// Recaller is a machine that keeps something beside what Applied speaks of. After a restart Recall
-// is called with the entries that are in the machine already, as far as the log has them.
+// Recaller is a machine that keeps state which Applied does not cover. After a restart Recall is
+// called with the entries that the machine has already applied, as far as the log has them.
 type Recaller interface {
 	Recall(index uint64, entry []byte) error
 }
 
 // Resigner is a machine that has something to propose before another server leads.
 type Resigner interface {
-	// Resign is called when another server is to lead. The machine has the group hand over (HandOver).
+	// Resign is called when another server is to lead. The machine must then call HandOver.
 	Resign()
-	// Stay is called when none has taken over: what was not taken meanwhile can be proposed.
+	// Stay is called when no server has taken over: proposals that were refused meanwhile can be repeated.
 	Stay()
 }
 
 // Confirmer is a machine that asks whether it still leads (ConfirmLead).
 type Confirmer interface {
-	// Confirm is called when it still led after it had asked a question, and those before.
+	// Confirm is called when a majority has confirmed the leader for a question, and so for all earlier ones.
 	Confirm(question uint64)
 }
 
-// Listener is a machine with a goroutine of its own, which has heard from its group.
+// Listener is a machine with its own goroutine, for which its group has queued work.
 type Listener interface {
-	// Work does on this goroutine what there is to do, if that is little and no other goroutine does it already.
+	// Work does the queued work on the calling goroutine, if there is little and no other goroutine is doing
+	// it.
 	Work()
-	// Notify leaves it to the machine's own.
+	// Notify leaves the work to the machine's own goroutine.
 	Notify()
 }
 
-// Reader is a machine whose copies may answer reads. While none do, those that follow hear with the
-// next entry what is agreed on, or after a tick, which saves a third of the messages between servers.
-// Copies of a machine that is no Reader hear it at once.
+// Reader is a machine whose followers may answer reads. While they do not, they learn the commit
+// index with the next entry or after a tick, which saves a third of the messages between servers.
+// Followers of a machine that is not a Reader learn it at once.
 type Reader interface {
 	// IsRead reports whether copies that follow answer reads. Any goroutine may call it.
 	IsRead() bool
 }
 
-// Forgiver is a machine that may lose what was agreed on last, if most servers of the group lose power at
-// once: what others wait for is then not synced first.
+// Forgiver is a machine that may lose the last agreed entries if most servers of the group lose
+// power at once. In exchange its entries are confirmed before they are synced.
 type Forgiver interface {
-	// MayForget reports whether that is so now. Any goroutine may call it.
+	// MayForget reports whether the machine currently accepts that. Any goroutine may call it.
 	MayForget() bool
 }
 
-// ErrLater is what a machine returns that has the result later.
+// ErrLater is returned by a machine whose result is not ready yet.
 var ErrLater = errors.New("the machine has the result later")
 
 // Transport takes frames to other servers. It may lose them, but keeps their order.
 type Transport interface {
-	// Send sends a frame without waiting, or drops it. The frame is the transport's.
+	// Send sends a frame without waiting, or drops it. The transport owns the frame afterwards.
 	Send(server string, frame []byte)
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/journal"
 )
 
-// Status is what a member knows of its group, for people.
+// Status is what a member knows of its group, for monitoring.
 type Status struct {
 	State      string // LEADER, FOLLOWER or CANDIDATE
 	Term       uint64
 	Vote       string        // the server that got this one's vote in the term
 	Leader     string        // "" if none is known
-	Led        time.Duration // since that began
+	Led        time.Duration // since Leader last changed
 	EverLed    bool
 	Committed  uint64
 	Applied    uint64
 	First      uint64       // in this member's log
-	Last       journal.Mark // there
+	Last       journal.Mark // in this member's log
 	CatchingUp bool
 	Voters     int
 	Changing   bool   // members are being changed
