@@ -13,7 +13,7 @@ import (
 
 // How a server finds the list of streams that it belongs to, and looks after it.
 
-// fastTicks is for how long after the start a server looks more often for others.
+// fastTicks is how long after its start a server looks for others more often.
 const fastTicks = 600
 
 // tick is called each tenth of a second.
@@ -64,7 +64,7 @@ func (s *Site) findList(others []*Member) {
 	s.attendList(others)
 }
 
-// attendList looks after the list: whoever leads it takes in all servers with streams.
+// attendList maintains the list. Its leader adds all servers with streams as members.
 func (s *Site) attendList(others []*Member) {
 	if s.ticks%10 == 0 {
 		s.quiet++
@@ -141,7 +141,7 @@ var (
 func (s *Site) leaveList(why error) {
 	name := s.self.List
 	s.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
-	s.driver.host.Forget(name) // ends the group, and the machine says so
+	s.driver.host.Forget(name) // ends the group, and the machine calls noteEnd
 }
 
 // noteEnd is called when the list's group has ended on this server.
@@ -171,7 +171,7 @@ func (s *Site) noteEnd(l *listMachine, err error) {
 	})
 }
 
-// syncList puts the list on disk, beside the groups' goroutine, so that its log can forget.
+// syncList syncs the list to disk, off the groups' goroutine, so that its log can be cut.
 func (s *Site) syncList() {
 	l, g, at := s.list, s.group, s.list.agreed
 	s.driver.workers.Go("sync list", func() {

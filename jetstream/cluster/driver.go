@@ -16,16 +16,17 @@ import (
 )
 
 const (
-	// maxEvents is how much may wait for the groups' goroutine until what other servers send is lost.
-	// What this server has to tell its groups never is: somebody waits for it.
+	// maxEvents is how many events may wait for the groups' goroutine before frames from other servers
+	// are dropped. This server's own events are never dropped: a caller waits for each.
 	maxEvents = 64 << 10
-	// fullPause is how long a full disk is left alone.
+	// fullPause is the pause before a write to a full disk is retried.
 	fullPause = time.Second
 	// maintainInterval is how often the journal frees disk space.
 	maintainInterval = time.Second
-	// quickBytes is the size of a frame that is worked on where it comes in.
+	// quickBytes is the size up to which a frame is processed on the goroutine that received it.
 	quickBytes = 64 << 10
-	// maxQuickWrites is how many batches whoever runs the groups writes, when none waits for the disk.
+	// maxQuickWrites is how many batches the goroutine that runs the groups writes itself, if they need no
+	// sync.
 	maxQuickWrites = 4
 )
 
@@ -50,25 +51,25 @@ type driverOptions struct {
 	logf  func(format string, v ...any) // of warnings
 }
 
-// driver runs the groups of a server, and writes their journal on a goroutine. Whoever brings something
-// for the groups runs them, if nobody else does: waking another goroutine takes longer than the
-// work, and a publish that waits for its copies would wait for ten of them.
+// driver runs the groups of a server, and writes their journal on a goroutine of its own. A goroutine
+// that brings work for the groups runs them itself, unless another one is doing so: waking a
+// goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
 type driver struct {
 	opt  driverOptions
 	run  uint64 // of this driver
 	host *quorum.Host
 
 	events  *queue.Queue[func()]
-	writes  chan *quorum.Batch // has room for the one that there is at a time
+	writes  chan *quorum.Batch // has room for the single batch in flight
 	stop    chan struct{}
 	workers group.Group
-	failing bool // the last call of maintainJournal did; owned by its goroutine
+	failing bool // the last maintainJournal failed; owned by its goroutine
 
-	busy sync.Mutex // held by whoever runs the groups, and so owns all below
+	busy sync.Mutex // held by the goroutine that runs the groups; guards all below
 
 	wires    map[string]*wire  // by server
 	batch    []func()          // memory for events
-	notified []quorum.Listener // have heard from their groups in this turn
+	notified []quorum.Listener // machines that got work from their groups in this turn
 	stopped  bool
 }
 
@@ -100,7 +101,7 @@ func (d *driver) maintainJournal() {
 	d.failing = err != nil
 }
 
-// close ends the groups on this server. What they have said is on disk.
+// close ends the groups on this server. Everything they have confirmed is on disk.
 func (d *driver) close() {
 	close(d.stop)
 	d.events.Close()
@@ -113,7 +114,7 @@ func (d *driver) close() {
 
 // Send implements quorum.Transport.
 func (d *driver) Send(server string, frame []byte) {
-	if m := d.findWire(server).message(d.opt.server, d.run, frame); m != nil {
+	if m := d.findWire(server).wrapFrame(d.opt.server, d.run, frame); m != nil {
 		d.opt.send(server, m)
 	}
 }
@@ -127,7 +128,8 @@ func (d *driver) findWire(server string) *wire {
 	return w
 }
 
-// receive takes a message from another server, and keeps it. With later, the caller calls Work soon.
+// receive queues a message from another server, and keeps the slice. If later is set, the caller
+// calls Work soon.
 func (d *driver) receive(message []byte, later bool) error {
 	h, frame, err := parseMessage(message)
 	if err != nil || d.isOverrun() {
@@ -146,7 +148,8 @@ func (d *driver) receive(message []byte, later bool) error {
 	return nil
 }
 
-// isOverrun reports whether too much waits to take more from other servers, who send it again.
+// isOverrun reports whether too many events wait to accept more from other servers, which will send
+// again.
 func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 
 // call runs f on the goroutine of the groups and waits for it. f itself must not wait for anything.
@@ -162,7 +165,7 @@ func (d *driver) call(f func()) error {
 	return nil
 }
 
-// Work implements core.Worker: the goroutine that has brought frames has them worked on.
+// Work implements core.Worker: the goroutine that received frames processes them.
 func (d *driver) Work() {
 	if !d.busy.TryLock() {
 		return // whoever runs the groups sees the new frames, too
@@ -174,7 +177,8 @@ func (d *driver) Work() {
 	d.endTurn(quorum.Listener.Work)
 }
 
-// loop is the groups' own goroutine: it has their clock, and does what others leave to it.
+// loop is the groups' own goroutine: it drives their clock, and does the work that other goroutines
+// leave.
 func (d *driver) loop() {
 	tick := time.NewTicker(quorum.TickInterval)
 	defer tick.Stop()
@@ -207,14 +211,14 @@ func (d *driver) runEvents() {
 	}
 }
 
-// endTurn does all that there is to do for the groups, unlocks them, and calls tell for the machines
-// that have something to do.
-func (d *driver) endTurn(tell func(quorum.Listener)) {
+// endTurn does all pending work of the groups, unlocks them, and calls wake for each machine that
+// has work.
+func (d *driver) endTurn(wake func(quorum.Listener)) {
 	b := d.workOnGroups()
 	for n := 0; n < maxQuickWrites && b != nil && !b.WaitsForDisk(); n++ {
 		err := b.Write()
 		if errors.Is(err, store.ErrFull) {
-			break // who waits for room has a goroutine of its own
+			break // writeBatches waits for room, on its own goroutine
 		}
 		d.host.Written(b, err)
 		b = d.workOnGroups()
@@ -222,10 +226,11 @@ func (d *driver) endTurn(tell func(quorum.Listener)) {
 	if b != nil {
 		d.writes <- b
 	}
-	d.unlockAndNotify(tell)
+	d.unlockAndNotify(wake)
 }
 
-// workOnGroups returns what there is to write, nil if there is nothing or some is being written.
+// workOnGroups runs the groups and returns the batch to write, nil if there is none or one is being
+// written.
 func (d *driver) workOnGroups() *quorum.Batch {
 	d.runEvents()
 	b := d.host.Work()
@@ -233,17 +238,17 @@ func (d *driver) workOnGroups() *quorum.Batch {
 	return b
 }
 
-func (d *driver) unlockAndNotify(tell func(quorum.Listener)) {
-	told := d.notified
+func (d *driver) unlockAndNotify(wake func(quorum.Listener)) {
+	listeners := d.notified
 	d.notified = nil
 	d.busy.Unlock()
 	d.events.Signal() // for events of callers that have found the groups busy
-	for _, l := range told {
-		tell(l)
+	for _, l := range listeners {
+		wake(l)
 	}
 }
 
-// notify has a machine hear at the end of this turn that there is something for it.
+// notify schedules a machine to be woken at the end of this turn.
 func (d *driver) notify(l quorum.Listener) {
 	if n := len(d.notified); n == 0 || d.notified[n-1] != l {
 		d.notified = append(d.notified, l)
@@ -261,11 +266,11 @@ func (d *driver) writeBatches() {
 				d.busy.Unlock()
 				return
 			}
-			tell := quorum.Listener.Work
+			wake := quorum.Listener.Work
 			if b = d.workOnGroups(); b != nil {
-				tell = quorum.Listener.Notify // others wait for the disk
+				wake = quorum.Listener.Notify // others wait for the disk
 			}
-			d.unlockAndNotify(tell)
+			d.unlockAndNotify(wake)
 		}
 	}
 }
@@ -273,10 +278,10 @@ func (d *driver) writeBatches() {
 // writeBatch writes a batch. On a full disk the groups wait here until there is room.
 func (d *driver) writeBatch(b *quorum.Batch) error {
 	err := b.Write()
-	for told := false; errors.Is(err, store.ErrFull); err = b.Write() {
-		if !told {
+	for logged := false; errors.Is(err, store.ErrFull); err = b.Write() {
+		if !logged {
 			d.opt.logf("JetStream cluster: this server's copies wait for room on the disk: %v", err)
-			told = true
+			logged = true
 		}
 		select {
 		case <-time.After(fullPause):

@@ -8,18 +8,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/quorum"
 )
 
-// majority returns how many of so many servers are more than half.
+// majority returns the smallest number that is more than half of size.
 func majority(size int) int { return size/2 + 1 }
 
-// chooseFounder returns the server that a server without a list would have begin one, ""
-// while too few are there or somebody has one already: one that has begun, or the first by
-// name.
+// chooseFounder returns the server that should begin the list, in the view of a server without one:
+// a server that has already begun one, or else the first by name. It returns "" while too few
+// servers are present, or if a list is already in use.
 func chooseFounder(self *Member, others []*Member) string {
 	free, began := []string{self.Server}, []string(nil)
 	for _, o := range others {
 		switch {
 		case o.Usable:
-			return "" // and is taken in there
+			return "" // this server will be added to that list
 		case o.Size != self.Size:
 		case o.List == "":
 			free = append(free, o.Server)
@@ -36,7 +36,7 @@ func chooseFounder(self *Member, others []*Member) string {
 	return slices.Min(free)
 }
 
-// mayFound reports whether a majority of all servers would have this one begin the list.
+// mayFound reports whether a majority of all servers has chosen this one as the founder.
 func mayFound(self *Member, others []*Member) bool {
 	if self.Founder != self.Server {
 		return false
@@ -50,8 +50,8 @@ func mayFound(self *Member, others []*Member) bool {
 	return votes >= majority(self.Size)
 }
 
-// mayJoin reports whether a server without a list belongs to the one that wants to take it
-// in: it is in use, or the server has it that was chosen to begin it.
+// mayJoin reports whether a server without a list may join the given one: the list is in use, or
+// the chosen founder has it.
 func mayJoin(self *Member, others []*Member, list string) bool {
 	return slices.ContainsFunc(others, func(o *Member) bool {
 		return o.List == list && (o.Usable || o.Server == self.Founder)
@@ -61,7 +61,7 @@ func mayJoin(self *Member, others []*Member, list string) bool {
 // isUsable reports whether a majority of all servers belongs to a list.
 func isUsable(size int, list []quorum.Member) bool { return countVoters(list) >= majority(size) }
 
-// countVoters returns how many servers belong to a list; others are about to.
+// countVoters returns how many servers belong to a list, not counting those that are still joining.
 func countVoters(list []quorum.Member) (n int) {
 	for _, m := range list {
 		if m.Role&quorum.Voter != 0 {
@@ -78,10 +78,10 @@ func isWhole(list []quorum.Member, others []*Member) bool {
 	})
 }
 
-// isAbandoned reports whether a server has to give up the list that it has, because nothing will
-// become of it. What was agreed on in a list is known to a majority of all servers, and so is
-// that the list is in use. So nothing is lost if nobody in a majority has heard of that, or if
-// most of its members have gone over to another list, or if nobody else has ever belonged to it.
+// isAbandoned reports whether a server must give up its list because the list has no future.
+// Whatever was agreed on in a list is known to a majority of all servers, and so is the fact that
+// the list is in use. So nothing is lost if no server of a majority knows it to be in use, if most
+// of its members have moved to another list, or if it never had another member.
 func isAbandoned(self *Member, others []*Member, belong []quorum.Member, led bool) bool {
 	if !self.Usable && self.Founder == self.Server && self.Members == 1 && slices.ContainsFunc(others, self.yieldsTo) {
 		return true
@@ -110,9 +110,9 @@ func (m *Member) yieldsTo(o *Member) bool {
 	return o.Founder == o.Server && o.List != "" && o.List != m.List && (o.Members > 1 || o.Members == 1 && o.Server < m.Server)
 }
 
-// isSmaller reports whether this server has to leave its list, which is in use, for another one that is:
-// two systems have begun one each before they were linked, and the larger list stays. One without a leader
-// does not count: most of its members may have lost it, and begun this one.
+// isSmaller reports whether this server must leave its list for a larger one, both being in use.
+// That happens when two systems each began a list before they were linked. A list without a leader
+// does not count: most of its members may have lost it and begun this server's list.
 func isSmaller(self *Member, others []*Member) bool {
 	return self.Usable && slices.ContainsFunc(others, func(o *Member) bool {
 		if !o.Usable || o.Leaderless || o.List == "" || o.List == self.List {
@@ -128,14 +128,15 @@ const listPrefix = "list-"
 func isList(group string) bool { return strings.HasPrefix(group, listPrefix) }
 
 const (
-	// lookInterval is how often AwaitList looks.
+	// lookInterval is how often AwaitList checks.
 	lookInterval = time.Second / 10
 	// listPatience is how long it waits for a server.
 	listPatience = time.Minute
 )
 
-// AwaitList returns when there is a list and, unless its name is empty, a server has been there long
-// enough for its streams to be in it, or when that takes too long. It returns false if stop is closed.
+// AwaitList waits until there is a list and, unless server is empty, that server has been present
+// long enough for its streams to be in the list. It gives up after a while, and returns false only
+// if stop is closed.
 func (s *Site) AwaitList(server string, stop <-chan struct{}) bool {
 	tick := time.NewTicker(lookInterval)
 	defer tick.Stop()

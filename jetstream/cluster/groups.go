@@ -15,11 +15,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/quorum"
 )
 
-// PeerID returns the name of a server as groups have it. [JC-6]
+// PeerID returns the ID under which a server appears in groups. [JC-6]
 func PeerID(server string) string { return token.ShortName(server, 8) }
 
-// listed is a group of this server: that of a stream or, without one, of the list.
-type listed struct {
+// localGroup is a group on this server: a stream's or, if stream is nil, the list's.
+type localGroup struct {
 	account string
 	name    string // in the journal
 	stream  *meta.Stream
@@ -27,24 +27,24 @@ type listed struct {
 }
 
 // eachGroup calls f for the groups of this server that are open, on their goroutine.
-func (s *Site) eachGroup(f func(g *quorum.Group, l listed)) error {
+func (s *Site) eachGroup(f func(g *quorum.Group, l localGroup)) error {
 	return s.driver.call(func() {
 		if s.group != nil {
-			f(s.group, listed{account: s.opt.System, name: s.self.List})
+			f(s.group, localGroup{account: s.opt.System, name: s.self.List})
 		}
 		if s.list == nil {
 			return
 		}
 		s.list.Each(func(k meta.Key, st *meta.Stream) {
 			if g := s.driver.host.Group(st.Group); g != nil {
-				f(g, listed{account: k.Account, name: st.Group, stream: st})
+				f(g, localGroup{account: k.Account, name: st.Group, stream: st})
 			}
 		})
 	})
 }
 
 // userName returns the name of a group as users see it, and that of its stream.
-func (l *listed) userName() (group, stream string) {
+func (l *localGroup) userName() (group, stream string) {
 	if l.stream == nil {
 		return api.ListGroup, ""
 	}
@@ -60,8 +60,8 @@ func (s *Site) Raftz(o api.RaftzOptions) api.Raftz {
 	if o.Account == "" && !o.All {
 		o.Account = s.opt.System
 	}
-	var list []listed
-	_ = s.eachGroup(func(g *quorum.Group, l listed) { // a server that ends has none
+	var list []localGroup
+	_ = s.eachGroup(func(g *quorum.Group, l localGroup) { // a server that is shutting down has none
 		if o.Account == "" || o.Account == l.account {
 			l.status = g.Status()
 			list = append(list, l)
@@ -77,13 +77,13 @@ func (s *Site) Raftz(o api.RaftzOptions) api.Raftz {
 		if z[l.account] == nil {
 			z[l.account] = make(map[string]*api.RaftGroup)
 		}
-		z[l.account][name] = s.describe(&l.status, stream)
+		z[l.account][name] = s.describeGroup(&l.status, stream)
 	}
 	return z
 }
 
-// describe returns what a member knows of its group in the form of the page.
-func (s *Site) describe(st *quorum.Status, stream string) *api.RaftGroup {
+// describeGroup converts a member's status to the form of the monitoring page.
+func (s *Site) describeGroup(st *quorum.Status, stream string) *api.RaftGroup {
 	g := &api.RaftGroup{
 		ID: PeerID(s.opt.Server), State: st.State, Size: st.Voters, Needed: majority(st.Voters), Committed: st.Committed, Applied: st.Applied,
 		CatchingUp: st.CatchingUp, Changing: st.Changing, Stuck: st.Stuck, EverHadLeader: st.EverLed, Term: st.Term, LastTerm: st.Last.Term, LastIndex: st.Last.Index,
@@ -109,12 +109,12 @@ func (s *Site) describe(st *quorum.Status, stream string) *api.RaftGroup {
 	return g
 }
 
-// Rescue has this server go on alone with a group that has lost most of its members for good: that of a
-// stream, or the one that keeps the list. The group is named as Raftz does. It is refused where
-// the group could still elect.
+// Rescue lets this server go on alone with a group that has lost most of its members for good: a
+// stream's group or the list's, named as in Raftz. It is refused if the group could still elect a
+// leader.
 func (s *Site) Rescue(q api.RescueRequest) error {
 	err := fmt.Errorf("this server has no copy in group %q of account %q that is open", q.Group, q.Account)
-	ended := s.eachGroup(func(_ *quorum.Group, l listed) {
+	ended := s.eachGroup(func(_ *quorum.Group, l localGroup) {
 		if l.account != q.Account || l.stream != nil && !strings.HasSuffix(q.Group, l.stream.ID) {
 			return
 		}
@@ -131,7 +131,8 @@ func (s *Site) Rescue(q api.RescueRequest) error {
 	return errors.Join(ended, err)
 }
 
-// setAsideList keeps a list that the others have gone on without, so that this server can get theirs.
+// setAsideList moves aside a list that the other servers have gone on without, so that this server
+// can get theirs.
 func (s *Site) setAsideList(list string) {
 	to, err := journal.SetAside(s.opt.Store.FS, path.Join(s.opt.Store.Dir, list))
 	if err != nil {

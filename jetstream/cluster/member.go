@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Member is what a server with streams tells the others of itself, each second.
+// Member is what a server with streams announces to the others, each second.
 type Member struct {
 	Server string `json:"server"`
 	// Size is how many servers with streams it expects in the system.
 	Size int `json:"size"`
-	// Counted is set if nobody has said that, and it may change.
+	// Counted is set if Size was counted rather than configured, and so may change.
 	Counted bool `json:"counted,omitempty"`
 	// List is the list of streams that it has, "" for none. Usable lists have a majority of
 	// all servers.
@@ -18,27 +18,27 @@ type Member struct {
 	Usable bool   `json:"usable,omitempty"`
 	// Members is how many servers keep it.
 	Members int `json:"members,omitempty"`
-	// Leaderless is set while it knows of nobody who leads that list.
+	// Leaderless is set while it knows of no leader of that list.
 	Leaderless bool `json:"leaderless,omitempty"`
-	// Founder is the server that it would have begin a list.
+	// Founder is the server that it has chosen to begin a list.
 	Founder string `json:"founder,omitempty"`
-	// Leaving is set when it ends in good order.
+	// Leaving is set when it shuts down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
 	// Compares is set if its copies can be compared: versions before 70eb4b4 do not understand that.
 	Compares bool `json:"compares,omitempty"`
-	// Level is how much its groups understand.
+	// Level is the version of the protocol that its groups understand.
 	Level int `json:"level,omitempty"`
-	// Place is what is to be known of it for placing streams.
+	// Place is what placing streams needs to know of it.
 	Place Place `json:"place"`
 	// Heard is when this server heard it last.
 	Heard time.Time `json:"-"`
 }
 
-// level is that of this version. From 1 on groups understand members that may have forgotten something when
-// they lost power, and leaders that ask whether they still lead.
+// level is the Level of this version. From 1 on, groups understand members that may have lost
+// entries in a power failure, and leaders that ask whether they still lead.
 const level = 1
 
-// Place is what a server has for streams.
+// Place describes a server's resources for streams.
 type Place struct {
 	Cluster   string   `json:"cluster,omitempty"`
 	Tags      []string `json:"tags,omitempty"`
@@ -46,7 +46,7 @@ type Place struct {
 	Memory    int64    `json:"memory"` // bytes that streams may still reserve
 	File      int64    `json:"file"`
 	Streams   int      `json:"streams"`
-	Led       int      `json:"led"` // of those with several copies
+	Led       int      `json:"led"` // how many replicated streams it leads
 	// Waiting is how many copies of a former cluster's streams it has that are not served yet.
 	Waiting int `json:"waiting,omitempty"`
 	// Full is set if it has more groups than max_ha_assets allows.
@@ -55,7 +55,7 @@ type Place struct {
 	Draining bool `json:"draining,omitempty"`
 }
 
-// silence is how long a server may say nothing until it counts as gone.
+// silence is how long a server may be silent before it counts as gone.
 const silence = 3500 * time.Millisecond
 
 // maxMembers bounds the servers that are remembered.
@@ -64,7 +64,7 @@ const maxMembers = 1000
 // members are the other servers with streams that were heard, by name.
 type members map[string]*Member
 
-// noteMember notes what a server has said.
+// noteMember records a server's announcement.
 func (m members) noteMember(x *Member, now time.Time) {
 	if m[x.Server] == nil && len(m) >= maxMembers {
 		return
@@ -73,7 +73,7 @@ func (m members) noteMember(x *Member, now time.Time) {
 	m[x.Server].Heard = now
 }
 
-// present returns those that are there, sorted by name.
+// present returns the servers that are present, sorted by name.
 func (m members) present(now time.Time) []*Member {
 	var list []*Member
 	for _, h := range m {

@@ -13,25 +13,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/quorum"
 )
 
-// Placer chooses the servers for new streams. It knows of those that are being made, which the list
-// does not have yet. Any goroutine may use it.
+// Placer chooses the servers for new streams. It remembers streams that are being created and are
+// not in the list yet. Any goroutine may use it.
 type Placer struct {
 	mu     sync.Mutex // guards the fields below
 	placed map[meta.Key]placement
-	known  map[string]Place // by server, as it was heard last
+	known  map[string]Place // by server, as last announced
 }
 
-// placement is where a stream is being made.
+// placement is where a stream is being created.
 type placement struct {
-	servers []string // the first one makes it
+	servers []string // the first one creates it
 	until   time.Time
 }
 
-// placementAge is how long a stream may take that is being made.
+// placementAge is how long the creation of a stream may take.
 const placementAge = 3 * time.Second
 
-// Choose returns the servers that are to have a new stream, first the one that makes it. One that is
-// being made stays where it is: the client may have asked twice. near is the client's cluster.
+// Choose returns the servers for a new stream, the creating server first. A stream that is already
+// being created keeps its servers: the client may have asked twice. near is the client's cluster.
 func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string) ([]string, *api.Error) {
 	now := time.Now()
 	p.mu.Lock()
@@ -67,7 +67,7 @@ func (p *Placer) Candidates(st *State) []meta.Server {
 
 func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	for _, m := range st.Present {
-		s := m.Place.describe(m.Server)
+		s := m.Place.toServer(m.Server)
 		for _, x := range p.placed {
 			if slices.Contains(x.servers, m.Server) {
 				s.Streams++
@@ -78,12 +78,12 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// listAbsentLocked returns the servers that keep the list and are away.
+// listAbsentLocked returns the members of the list that are away.
 func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	p.rememberLocked(st)
 	for server, place := range p.known {
 		if !st.IsPresent(server) {
-			s := place.describe(server)
+			s := place.toServer(server)
 			s.Gone = true
 			list = append(list, s)
 		}
@@ -91,12 +91,12 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// describe returns a server as placement sees it.
-func (p *Place) describe(server string) meta.Server {
+// toServer returns a server as meta.Place sees it.
+func (p *Place) toServer(server string) meta.Server {
 	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining, Full: p.Full}
 }
 
-// countLedLocked returns how many streams with copies a server leads, or is about to.
+// countLedLocked returns how many replicated streams a server leads, or is about to lead.
 func (p *Placer) countLedLocked(st *State, server string) (n int) {
 	for _, x := range p.placed {
 		if x.servers[0] == server {
@@ -112,16 +112,16 @@ func (p *Placer) countLedLocked(st *State, server string) (n int) {
 }
 
 // IsPresent reports whether a server is there.
-func (s *State) IsPresent(server string) bool { return s.find(server) != nil }
+func (s *State) IsPresent(server string) bool { return s.findPresent(server) != nil }
 
 // isOnline reports whether a server is there and not about to leave. [JC-12]
 func (s *State) isOnline(server string) bool {
-	m := s.find(server)
+	m := s.findPresent(server)
 	return m != nil && !m.Place.Draining
 }
 
-// find returns a server that is there, nil for any other.
-func (s *State) find(server string) *Member {
+// findPresent returns a server that is present, nil for any other.
+func (s *State) findPresent(server string) *Member {
 	for i := range s.Present {
 		if s.Present[i].Server == server {
 			return &s.Present[i]
@@ -130,17 +130,18 @@ func (s *State) find(server string) *Member {
 	return nil
 }
 
-// allCurrent reports whether all servers that are there understand what the groups of this one send.
+// allCurrent reports whether all present servers understand what this server's groups send.
 func (s *State) allCurrent() bool {
 	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(m Member) bool { return m.Level < level })
 }
 
-// CanCompare reports whether all servers that are there understand when copies are compared.
+// CanCompare reports whether all present servers support comparing copies.
 func (s *State) CanCompare() bool {
 	return !slices.ContainsFunc(s.Present, func(m Member) bool { return !m.Compares })
 }
 
-// CheckPreferred refuses a server that is to lead instead of this one and cannot; "" is none. [JC-41]
+// CheckPreferred returns an error if the preferred server cannot take over as leader from this one.
+// "" means no preference. [JC-41]
 func (s *State) CheckPreferred(own, server string) *api.Error {
 	switch {
 	case server == "":
@@ -153,10 +154,10 @@ func (s *State) CheckPreferred(own, server string) *api.Error {
 	return nil
 }
 
-// AnswersFor reports whether this server answers for a stream that nobody leads: the first one that has a
-// copy and is there, and if none is, whoever leads the list.
+// AnswersFor reports whether this server answers for a stream without a leader. The first present
+// server with a copy does, or the leader of the list if there is none.
 func (s *State) AnswersFor(own string, members []string) bool {
-	for _, m := range s.Present { // sorted, but for this one at the end
+	for _, m := range s.Present { // sorted, except that this server is last
 		if m.Server < own && slices.Contains(members, m.Server) {
 			return false
 		}
@@ -164,7 +165,7 @@ func (s *State) AnswersFor(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
-// StepDown has another server lead the list: one that the request allows.
+// StepDown hands the leadership of the list to a server that the request allows.
 func (s *Site) StepDown(q *api.StepDownRequest) *api.Error {
 	st, own, preferred := s.State(), s.opt.Server, q.Placement.Preferred
 	if err := st.CheckPreferred(own, preferred); err != nil {
@@ -181,8 +182,8 @@ func (s *Site) StepDown(q *api.StepDownRequest) *api.Error {
 	return api.ErrClusterNoPeers.With("no replacement peer connected")
 }
 
-// Successor returns the server that shall lead a stream next, "" if the request allows none: of those
-// that it allows the one that lacks least.
+// Successor returns the server that should lead a stream next: the one with the least lag among
+// those that the request allows, "" if there is none.
 func (s *State) Successor(copies []quorum.Copy, q *api.StepDownRequest) (best string) {
 	wish, lag := &q.Placement, uint64(0)
 	for _, c := range copies {
@@ -197,8 +198,8 @@ func (s *State) Successor(copies []quorum.Copy, q *api.StepDownRequest) (best st
 	return best
 }
 
-// PlaceWithout returns the servers that shall have a stream when some are to have it no more. They are in
-// the cluster that it is in; where nobody else there can have it, it stays. [JC-35] [JC-36]
+// PlaceWithout returns the servers for a stream after some have left it. They are in the stream's
+// current cluster; if no other server there can take it, the stream stays where it is. [JC-35] [JC-36]
 func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server string) bool) ([]string, *api.Error) {
 	cluster := p.ClusterOf(st, l.Members)
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
@@ -210,8 +211,8 @@ func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server str
 	return chosen, nil
 }
 
-// PlaceUpdated returns the servers that shall have a stream with its next configuration. One that shrinks
-// keeps the copy of its leader. [JC-33] [JC-38]
+// PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks
+// keeps its leader's copy. [JC-33] [JC-38]
 func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: l.Members}
 	servers := p.Candidates(st)
@@ -222,8 +223,8 @@ func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig
 	return meta.Place(servers, r)
 }
 
-// PlaceMoved returns the servers that shall have a stream when the system account has moved it off one.
-// They are in another cluster if its own has too few. [JC-39]
+// PlaceMoved returns the servers for a stream that the system account moves off a server. They are
+// in another cluster if the stream's own has too few. [JC-39]
 func (p *Placer) PlaceMoved(st *State, l *meta.Listing, q *api.MoveRequest) ([]string, *api.Error) {
 	switch {
 	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
@@ -238,7 +239,7 @@ func (p *Placer) PlaceMoved(st *State, l *meta.Listing, q *api.MoveRequest) ([]s
 	return meta.Place(servers, &meta.Request{Config: l.Settings, Cluster: p.ClusterOf(st, l.Members), Has: stay})
 }
 
-// Remember notes where the servers are, for when they are away.
+// Remember records where the servers are, so that it is still known when they are away.
 func (p *Placer) Remember(st *State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -268,7 +269,7 @@ func (p *Placer) ClusterOf(st *State, servers []string) string {
 	return ""
 }
 
-// MatchServer returns a function that reports whether the request means a server.
+// MatchServer returns a function that reports whether the request names a server.
 func MatchServer(q *api.PeerRequest) func(server string) bool {
 	return func(server string) bool {
 		return server == q.Peer || PeerID(server) == q.Peer || q.ID != "" && PeerID(server) == q.ID

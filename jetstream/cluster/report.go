@@ -19,7 +19,8 @@ func (s *State) Others(own string) (list []string) {
 	return list
 }
 
-// MetaGroup returns who keeps the list of streams, as a server of a cluster sees it. [JC-100]
+// MetaGroup describes the group that keeps the list of streams, as a server of a cluster sees it.
+// [JC-100]
 func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	g := &api.MetaGroup{Name: cluster, Leader: s.Leader, Size: max(len(s.Members), 1)}
 	if n := len(s.Present); !s.Usable && n > 0 { // the last one is this server
@@ -35,7 +36,7 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 		}
 		r := &api.Replica{Name: name, Offline: !s.isOnline(name), Peer: PeerID(name)}
 		r.Current = !r.Offline && (s.Leads || name == s.Leader)
-		if m := s.find(name); m != nil {
+		if m := s.findPresent(name); m != nil {
 			r.Active = time.Since(m.Heard)
 		}
 		g.Replicas = append(g.Replicas, r)
@@ -43,8 +44,8 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	return g
 }
 
-// Replicas returns the servers that have a copy of a stream: the others as a server knows them, which
-// may lead it, or all.
+// Replicas describes the other copies of a stream as this server knows them, whether or not it
+// leads. If all is set, its own copy is included.
 func (s *State) Replicas(own string, others []quorum.Copy, leader string, all bool) (list []*api.Replica) {
 	if all {
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
@@ -53,13 +54,13 @@ func (s *State) Replicas(own string, others []quorum.Copy, leader string, all bo
 		here := s.isOnline(x.Server)
 		list = append(list, &api.Replica{
 			Name: x.Server, Peer: PeerID(x.Server), Active: x.Silent, Lag: x.Lag, Offline: !here, Pending: x.Learns(),
-			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.Learns() && x.Lag == 0, // only a leader knows of others
+			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.Learns() && x.Lag == 0, // only the leader knows the state of the others
 		})
 	}
 	return list
 }
 
-// Desired returns where the copies of a stream shall be, and what that waits for. [JC-14]
+// Desired returns where the copies of a stream should be, and what the change is waiting for. [JC-14]
 func (p *Placer) Desired(st *State, l *meta.Listing, typ, text string) *api.Desired {
 	d := l.Desired(PeerID, typ, text)
 	d.Name = p.ClusterOf(st, l.Members)

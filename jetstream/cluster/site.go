@@ -21,40 +21,40 @@ import (
 
 // Options are what a site needs. All but Cipher and its keys are required.
 type Options struct {
-	// Server is the name of this one, System that of the system account.
+	// Server is the name of this server, System the name of the system account.
 	Server, System string
-	// Size is how many servers with streams there are to be in the system, 0 if Count says so: it may
-	// know better after a while, and is asked until there is a list.
+	// Size is how many servers with streams the system should have. If it is 0, Count is asked instead,
+	// repeatedly until there is a list, since its answer may improve.
 	Size  int
 	Count func() int
-	// Store has the folder of the site and the keys; the rest is the site's own.
+	// Store gives the site's folder and the keys; the site sets the other fields.
 	Store file.Options
 	// Unsynced is set if streams with copies may acknowledge what is not synced yet.
 	Unsynced bool
 	// Place returns what others need for placing streams here.
 	Place func() Place
-	// Send sends a message to another server's Receive, and Tell to the Hear of all others,
+	// Send sends a message to another server's Receive, and Tell to the NoteMember of all others,
 	// without waiting.
 	Send func(server string, message []byte)
 	Tell func(message []byte)
-	// Agreed is called for each stream that was added, changed or deleted, on the goroutine
-	// of the groups, which it must not keep waiting.
+	// Agreed is called for each stream that was added, changed or deleted. It runs on the groups'
+	// goroutine and must not block.
 	Agreed func(k meta.Key, s *meta.Stream)
-	// Left is called on the same goroutine when this server goes over to another list: what Agreed has
-	// said does not hold any more. It may be nil.
+	// Left is called on the same goroutine when this server leaves its list: what Agreed has reported
+	// no longer holds. It may be nil.
 	Left func()
 	// Led is called on the same goroutine when this server begins to lead the list. It may be nil.
 	Led func(*State)
-	// Join returns a new machine for a group of others that has taken this server in, nil if
-	// it must not be here; nil where there are no such groups.
+	// Join returns a new machine for a group, other than the list's, that has added this server, or nil
+	// if the group must not be here. Join may be nil if there are no such groups.
 	Join func(group string) quorum.Machine
-	// SetBack is called when the disk of this server turns out to be an old copy: the site has to be
-	// closed and opened anew, as another member. It must not wait for that.
+	// SetBack is called when this server's disk turns out to be an old copy: the site has to be closed
+	// and reopened, as a new member. SetBack must not wait for that.
 	SetBack func()
 	Log     Logger
 }
 
-// Logger takes what an operator has to know.
+// Logger logs what an operator has to know.
 type Logger interface {
 	Noticef(format string, v ...any)
 	Warnf(format string, v ...any)
@@ -81,24 +81,24 @@ type Site struct {
 	differs map[string]bool // servers that expect another size
 	removed map[string]bool // servers that are to leave the list
 	waiting []change
-	stale   bool // state is to be made anew
+	stale   bool // state must be rebuilt
 }
 
-// State is what a server knows of the list at a time.
+// State is a snapshot of what a server knows of the list.
 type State struct {
 	// Leader is the server that changes the list, "" if none is known.
 	Leader string
-	// Leads is set if that is this one.
+	// Leads is set if this server is the leader.
 	Leads bool
 	// Usable is set when a majority of all servers has the list.
 	Usable bool
-	// Members are the servers that keep the list, Present those with streams that are there,
-	// this one included; both sorted.
+	// Members are the servers that keep the list, sorted. Present are the servers with streams that are
+	// present, sorted, followed by this one.
 	Members []string
 	Present []Member
 }
 
-// change is one that somebody waits for.
+// change is a change of the list that a caller waits for.
 type change struct {
 	do     func(l *meta.List) error
 	index  uint64 // 0 while it was not proposed
@@ -108,11 +108,11 @@ type change struct {
 // ErrNoLeader means that nobody can change the list now, or that this server cannot.
 var ErrNoLeader = errors.New("this server does not lead the list of streams")
 
-// seconds between two times that the list is put on disk, so that its log can forget.
+// syncSeconds is how often the list is synced to disk, so that its log can be cut.
 const syncSeconds = 30
 
-// patience is for how many seconds a list may have no leader before it is asked whether
-// anything will become of it.
+// patience is how many seconds a list may be without a leader before the server considers
+// abandoning it.
 const patience = 10
 
 // Open opens this server's part of the site, or makes one that has no list yet.
@@ -142,8 +142,8 @@ func Open(opt Options) (*Site, error) {
 	return s, nil
 }
 
-// restartList goes on with a list that this server has kept. One that is damaged is put aside, and
-// the journal with it: the other servers have both, and take this one in anew.
+// restartList reopens a list that this server has kept. A damaged list is set aside, together with
+// the journal: the other servers have both, and add this server again.
 func (s *Site) restartList(name string) error {
 	l, err := s.openList(name)
 	if errors.Is(err, store.ErrLost) {
@@ -166,7 +166,7 @@ func (s *Site) restartList(name string) error {
 	return nil
 }
 
-// countServers finds out how many servers there are to be.
+// countServers updates how many servers to expect, unless that is configured.
 func (s *Site) countServers() {
 	if s.opt.Size > 0 || s.opt.Count == nil {
 		return
@@ -174,7 +174,7 @@ func (s *Site) countServers() {
 	s.self.Counted, s.self.Size = true, max(s.opt.Count(), 1)
 	for _, o := range s.others.present(time.Now()) {
 		if o.Counted {
-			s.self.Size = max(s.self.Size, o.Size) // who expects more knows of some that others do not
+			s.self.Size = max(s.self.Size, o.Size) // a server that expects more knows of some that the others do not
 		}
 	}
 }
@@ -182,13 +182,13 @@ func (s *Site) countServers() {
 // usableName is the file that has the name of the list which is in use.
 const usableName = "usable"
 
-// wasUsable reports whether a list has been in use: it is, whoever is there.
+// wasUsable reports whether a list has been in use. If so it still is, however few servers are present.
 func (s *Site) wasUsable(list string) bool {
 	m, err := metafile.Read(s.opt.Store.FS, s.opt.Store.Dir, usableName)
 	return err == nil && string(m.Data) == list
 }
 
-// HasList reports whether a server with a site in a folder has had a list that is in use.
+// HasList reports whether the site in a folder has had a list that was in use.
 func HasList(fs vfs.FS, dir string) bool {
 	_, err := metafile.Read(fs, dir, usableName)
 	return err == nil
@@ -211,13 +211,13 @@ func (s *Site) noteUsable() {
 // setBackName is the file in the journal's folder which says that the journal is an old copy.
 const setBackName = "set-back"
 
-// markSetBack has the journal put aside when it is opened next.
+// markSetBack marks the journal to be set aside when it is next opened.
 func (s *Site) markSetBack() error {
 	o := s.opt.Store
 	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), setBackName, []byte(quorum.ErrSetBack.Error()))
 }
 
-// noteSetBack has the site opened anew, without the journal that is an old copy.
+// noteSetBack marks the journal as an old copy, and asks for the site to be reopened without it.
 func (s *Site) noteSetBack() {
 	if err := s.markSetBack(); err != nil {
 		s.opt.Log.Errorf("JetStream cluster: %v", err)
@@ -296,7 +296,7 @@ func (s *Site) Close() error {
 		break
 	}
 	s.driver.close()
-	for _, name := range s.driver.host.Saved() { // else who leads would wait for the others for ever
+	for _, name := range s.driver.host.Saved() { // otherwise a leader would wait for the others forever
 		if !isList(name) {
 			s.driver.host.Close(name)
 		}
@@ -308,14 +308,14 @@ func (s *Site) Close() error {
 	return errors.Join(err, s.driver.host.End(), s.journal.Close())
 }
 
-// Receive takes a message from another server, and keeps it. With later, the caller calls Work soon,
-// which saves waking another goroutine.
+// Receive queues a message from another server, and keeps the slice. If later is set, the caller
+// calls Work soon, which saves waking another goroutine.
 func (s *Site) Receive(message []byte, later bool) error { return s.driver.receive(message, later) }
 
-// Work implements core.Worker: it works on what was received.
+// Work implements core.Worker: it processes what was received.
 func (s *Site) Work() { s.driver.Work() }
 
-// NoteMember takes what another server tells of itself.
+// NoteMember handles another server's announcement.
 func (s *Site) NoteMember(message []byte) error {
 	m := new(Member)
 	if err := json.Unmarshal(message, m); err != nil {
@@ -327,8 +327,8 @@ func (s *Site) NoteMember(message []byte) error {
 	return nil
 }
 
-// NoteGone notes that the connections to another server are closed. Its groups elect at once; if it is
-// there after all, it is heard again within a second.
+// NoteGone records that the connections to another server are closed. The groups that it led elect
+// a new leader at once. If it is still running, it is heard again within a second.
 func (s *Site) NoteGone(server string) {
 	s.driver.events.Push(func() {
 		delete(s.others, server)
@@ -337,18 +337,17 @@ func (s *Site) NoteGone(server string) {
 	})
 }
 
-// Call runs f on the goroutine of the groups, which f must not keep waiting, and waits for it; Run
-// does not wait.
+// Call runs f on the groups' goroutine and waits for it. f must not block.
 func (s *Site) Call(f func()) error { return s.driver.call(f) }
 
-// Enqueue runs f on the goroutine of the groups.
+// Enqueue runs f on the groups' goroutine, without waiting for it.
 func (s *Site) Enqueue(f func()) { s.driver.events.Push(f) }
 
-// Notify has a machine of its own goroutine hear that its group has something for it. Only the groups'
-// goroutine calls it.
+// Notify wakes a machine with its own goroutine at the end of the groups' turn. Only the groups'
+// goroutine may call it.
 func (s *Site) Notify(l quorum.Listener) { s.driver.notify(l) }
 
-// Host returns the groups of this server, for that goroutine alone.
+// Host returns the groups of this server. Only the groups' goroutine may use them.
 func (s *Site) Host() *quorum.Host { return s.driver.host }
 
 // State returns what is known of the list now.
@@ -365,11 +364,11 @@ func (s *Site) View(f func(l *meta.List)) error {
 	})
 }
 
-// Change has this server change the list, which it has to lead, and returns when that is
-// agreed on. f changes nothing if it returns an error; it must not wait for anything.
+// Change calls f to change the list, which this server must lead, and returns when the change is
+// agreed on. f must change nothing if it returns an error, and must not block.
 func (s *Site) Change(f func(l *meta.List) error) error {
 	c := change{do: f, result: make(chan error, 1)}
-	if err := s.driver.call(func() { s.waiting = append(s.waiting, c); s.propose() }); err != nil {
+	if err := s.driver.call(func() { s.waiting = append(s.waiting, c); s.proposeWaiting() }); err != nil {
 		return err
 	}
 	select {
@@ -380,7 +379,7 @@ func (s *Site) Change(f func(l *meta.List) error) error {
 	}
 }
 
-// HandOver has another server lead the list.
+// HandOver transfers the leadership of the list to another server.
 func (s *Site) HandOver(server string) error {
 	err := ErrNoLeader
 	ended := s.driver.call(func() {
@@ -391,8 +390,8 @@ func (s *Site) HandOver(server string) error {
 	return cmp.Or(ended, err)
 }
 
-// Remove takes a server that is gone for good out of those that keep the list, which this one has to
-// lead. It may come back later.
+// Remove takes a server that is gone for good out of the list's group, which this server must lead.
+// The removed server may join again later.
 func (s *Site) Remove(server string) error {
 	err := ErrNoLeader
 	ended := s.driver.call(func() {
@@ -405,8 +404,8 @@ func (s *Site) Remove(server string) error {
 	return cmp.Or(ended, err)
 }
 
-// propose proposes the changes that wait for that.
-func (s *Site) propose() {
+// proposeWaiting proposes the waiting changes that have not been proposed yet.
+func (s *Site) proposeWaiting() {
 	for i := 0; i < len(s.waiting); i++ {
 		c := &s.waiting[i]
 		if c.index != 0 {
@@ -427,7 +426,7 @@ func (s *Site) propose() {
 	}
 }
 
-// proposeOne notes the index of a change, 0 if it has changed nothing.
+// proposeOne proposes a change and sets its index, which stays 0 if nothing changed.
 func (s *Site) proposeOne(c *change) error {
 	var failed error
 	err := s.group.Propose(func(index uint64) (entry []byte) {
@@ -445,7 +444,7 @@ func (s *Site) proposeOne(c *change) error {
 	return errors.Join(err, failed)
 }
 
-// finishChanges tells those who wait for changes up to an index what has become of them.
+// finishChanges sends err to the callers that wait for changes up to an index.
 func (s *Site) finishChanges(index uint64, err error) {
 	s.waiting = slices.DeleteFunc(s.waiting, func(c change) bool {
 		if c.index == 0 || c.index > index {
@@ -455,11 +454,11 @@ func (s *Site) finishChanges(index uint64, err error) {
 		return true
 	})
 	if len(s.waiting) > 0 {
-		s.driver.events.Push(s.propose) // the group must not be called now
+		s.driver.events.Push(s.proposeWaiting) // the group must not be called now
 	}
 }
 
-// joinGroup returns the machine for a list that this server is taken into.
+// joinGroup returns the machine for a group that has added this server, nil to refuse.
 func (s *Site) joinGroup(group string) quorum.Machine {
 	if !isList(group) && s.opt.Join != nil {
 		return s.opt.Join(group)
@@ -476,7 +475,7 @@ func (s *Site) joinGroup(group string) quorum.Machine {
 	return l
 }
 
-// announceSelf tells the others of this server.
+// announceSelf sends this server's Member to the others.
 func (s *Site) announceSelf() {
 	s.self.Place, s.self.Leaderless = s.opt.Place(), s.group == nil || s.group.Leader() == ""
 	text, err := json.Marshal(&s.self)
@@ -487,7 +486,7 @@ func (s *Site) announceSelf() {
 	s.opt.Tell(text)
 }
 
-// publishState lets everybody know what has changed.
+// publishState rebuilds the State that other goroutines read, if something has changed.
 func (s *Site) publishState() {
 	if s.list != nil && s.group == nil {
 		s.group, s.stale = s.driver.host.Group(s.self.List), true
@@ -500,7 +499,7 @@ func (s *Site) publishState() {
 	next := new(State)
 	if s.group != nil {
 		list := s.group.Members()
-		// Others that are there are taken in first: two of three could not lose one.
+		// Add all present servers first: a list with two of three could not survive losing one.
 		if !s.self.Usable && isUsable(s.self.Size, list) && (s.ticks > fastTicks || isWhole(list, s.others.present(time.Now()))) {
 			s.self.Usable = true
 			s.noteUsable()

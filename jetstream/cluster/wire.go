@@ -5,22 +5,22 @@ import (
 	"errors"
 )
 
-// A message between two servers has a frame of their groups, and says how much has come from
-// the other one. Numbers are little endian.
+// A message between two servers carries a frame of their groups, and acknowledges what has come
+// from the receiver. Numbers are little endian.
 //
 //	version 1 | length 1, name of the sender | run 8 | sent 8 | their run 8 | taken 8 | frame
 //
-// sent counts the bytes of all frames to that server, this one included, and taken how many
-// of theirs have been worked on, lost ones included. So a server that is slow is not sent more
-// than it can take: a frame that does not fit into the window is dropped, which the groups
-// survive. Small ones always leave, because they have the news that opens the window.
+// sent counts the bytes of all frames to that server, this one included, and taken the bytes of its
+// frames that were processed or lost. So a slow server is not sent more than it can handle: a frame
+// that does not fit into the window is dropped, which the groups survive. Small frames are always
+// sent, because they carry the acknowledgements that open the window.
 const (
 	messageVersion = 1
 	messageHead    = 2 + 4*8
 
 	// windowBytes is how much may be under way to a server.
 	windowBytes = 4 << 20
-	// smallBytes is the size of a frame that leaves even so.
+	// smallBytes is the size up to which a frame is sent even if the window is full.
 	smallBytes = 8 << 10
 )
 
@@ -34,9 +34,9 @@ type wire struct {
 	taken uint64 // bytes of that run
 }
 
-// message returns the message with a frame for the other server, nil if that has to take
-// others first.
-func (w *wire) message(server string, run uint64, frame []byte) []byte {
+// wrapFrame returns the message that carries a frame to the other server, or nil if the window is
+// full.
+func (w *wire) wrapFrame(server string, run uint64, frame []byte) []byte {
 	size := uint64(len(frame))
 	if size > smallBytes && w.sent-w.acked > windowBytes {
 		return nil
@@ -68,8 +68,8 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 	return h, b[4*8:], nil
 }
 
-// noteHeader notes what came with a message, and what it says of those from here, which are of a
-// run of this server.
+// noteHeader updates the counters from a received header. Its acknowledgement counts only if it is
+// for run, the current run of this server.
 func (w *wire) noteHeader(h *header, run uint64) {
 	w.run, w.taken = h.run, h.sent
 	if h.theirRun == run && h.taken <= w.sent {
