@@ -10,23 +10,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/replica"
 )
 
-// Copies that have done the same have the same. Should a fault in the program or in memory change one of
-// them, that would stay unnoticed until it leads. So a leader writes down what it has, when it begins and
-// then each minute, at a point in the log that all reach, and each copy compares. What most of them have
-// is right: the other is put aside, and a new one takes its place.
+// Copies that have applied the same entries have the same content. If a bug or a memory fault changed
+// one of them, nobody would notice until it led. So a leader writes its totals into the log, when it
+// begins to lead and then each minute, and each copy compares them with its own at that entry. The
+// majority is right: a copy that differs from it is set aside and replaced by a new one.
 
 // difference is how a copy differs from the one that led.
 type difference struct {
 	entry.Difference
-	leader string    // the server
-	until  time.Time // when others have had time to compare
-	told   bool      // that nobody knows which is right
+	leader  string    // the server
+	until   time.Time // when others have had time to compare
+	settled bool      // the verdict is final and logged
 }
 
-// comparePatience is how long the other copies have to get as far.
+// comparePatience is how long the other copies get to reach the same entry.
 const comparePatience = 5 * time.Second
 
-// noteDifference keeps the error of a copy that differs from its leader's, and returns all others.
+// noteDifference records err if it is an entry.Difference, and returns any other error.
 func (m *Member) noteDifference(err error) error {
 	var d *entry.Difference
 	if !errors.As(err, &d) {
@@ -38,8 +38,8 @@ func (m *Member) noteDifference(err error) error {
 	return nil
 }
 
-// tellCompared answers what this copy had when it was compared with its leader's.
-func (m *Member) tellCompared(q *replica.Question) *replica.Answer {
+// answerComparison answers with what this copy had when it was compared with its leader's.
+func (m *Member) answerComparison(q *replica.Question) *replica.Answer {
 	if q.Wrong {
 		m.wrong.Store(true)
 		return &replica.Answer{}
@@ -50,15 +50,15 @@ func (m *Member) tellCompared(q *replica.Question) *replica.Answer {
 	return &replica.Answer{Compared: m.Stream.Messages.State().Applied >= q.Compared}
 }
 
-// IsWrong reports whether most others do not agree with this copy. It belongs to the group all the same,
-// whose log is not to blame.
+// IsWrong reports whether this copy differs from the majority. The server stays a member of the
+// group, whose log is not at fault.
 func (m *Member) IsWrong() bool { return m.wrong.Load() }
 
-// settleDifference has a copy that most others do not agree with replaced by a new one. One goroutine
-// calls it, once in a while.
+// settleDifference arranges for a copy that differs from the majority to be replaced. One goroutine
+// calls it periodically.
 func (m *Member) settleDifference() {
-	if d := m.differs.Load(); d != nil && !d.told && time.Now().After(d.until) {
-		m.judge(d)
+	if d := m.differs.Load(); d != nil && !d.settled && time.Now().After(d.until) {
+		m.judgeDifference(d)
 	}
 	switch {
 	case !m.wrong.Load() || m.leftOut.Load():
@@ -71,8 +71,8 @@ func (m *Member) settleDifference() {
 	}
 }
 
-// judge finds out who is wrong where this copy differs from its leader's.
-func (m *Member) judge(d *difference) {
+// judgeDifference asks the other voters to find out which is wrong, this copy or its leader's.
+func (m *Member) judgeDifference(d *difference) {
 	voters, asLeader, asThis, silent := 2, 1, 1, 0 // with the two that differ
 	for _, c := range m.Copies() {
 		if c.Role&quorum.Voter == 0 || c.Server == d.leader {
@@ -103,7 +103,7 @@ func (m *Member) judge(d *difference) {
 	default:
 		m.warn("no copy is like most others, and all stay: that of %s serves", d.leader)
 	}
-	d.told = true
+	d.settled = true
 }
 
 func (m *Member) warn(format string, v ...any) {

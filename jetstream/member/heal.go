@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// healFromOthers has messages that are damaged on this server's disk come from other copies.
+// healFromOthers sets the store up to fetch messages that are damaged on disk from other copies.
 func (m *Member) healFromOthers() {
 	fetcher := &replica.Fetcher{Group: m.opt.Group, Servers: m.otherServers, Ask: m.opt.Ask}
 	m.Stream.Messages.(*file.Store).HealFrom(func(seq uint64, into *store.Record) error {
@@ -20,7 +20,7 @@ func (m *Member) healFromOthers() {
 	})
 }
 
-// otherServers returns who else has a whole copy.
+// otherServers returns the other servers that have a complete copy.
 func (m *Member) otherServers() (list []string, err error) {
 	err = m.runOnGroups(func() error {
 		if m.group == nil {
@@ -45,7 +45,7 @@ func (m *Member) reportFetched() {
 	}
 }
 
-// CallMessage is what one server calls another for by AskPeers.
+// CallMessage names the call that AskPeers makes.
 const CallMessage = "message"
 
 // AskPeers returns an Options.Ask for the servers that are present.
@@ -64,12 +64,12 @@ func (r *Registry) AnswerPeer(c *peers.Call) (any, *api.Error) {
 	return r.Answer(&q), nil
 }
 
-// Answer tells another server what the copy here has of a message that is damaged there, or how the two
-// compare.
+// Answer answers another server's question: with a message that is damaged there, or with the
+// result of a comparison.
 func (r *Registry) Answer(q *replica.Question) *replica.Answer {
 	m := r.OfGroup(q.Group)
 	if m != nil && (q.Compared > 0 || q.Wrong) {
-		return m.tellCompared(q)
+		return m.answerComparison(q)
 	}
 	if m != nil {
 		return replica.AnswerQuestion(m.Stream.Messages.(*file.Store), q)

@@ -3,9 +3,9 @@ package member
 import "time"
 
 const (
-	// lostPatience is how long a stream may have no leader until that is an event.
+	// lostPatience is how long a stream may be without a leader before an event is published.
 	lostPatience = 7 * time.Second
-	// lostInterval is after how long it is one again.
+	// lostInterval is how often that event is repeated.
 	lostInterval = 15 * time.Second
 )
 
@@ -26,7 +26,8 @@ func (m *Member) LacksLeader(d time.Duration) bool {
 	return who.Leader == "" && time.Since(who.Since) >= d
 }
 
-// IsBehind reports whether this copy has had no leader, or has not had everything, for some time. nil is not.
+// IsBehind reports whether this copy has had no leader, or has not been current, for at least d. It
+// returns false for a nil Member.
 func (m *Member) IsBehind(d time.Duration) bool {
 	return m != nil && (m.Leadership().Leader == "" || !m.answering.Load()) && time.Since(m.Leadership().Since) >= d
 }

@@ -17,26 +17,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// Groups is the goroutine of this server's groups (jetstream/cluster), which is whoever runs them.
+// Groups gives access to the goroutine that runs this server's groups (jetstream/cluster).
 type Groups interface {
-	// Call runs a function there and waits for it; Run does not wait.
+	// Call runs a function on that goroutine and waits for it; Enqueue does not wait.
 	Call(f func()) error
 	Enqueue(f func())
-	// Host returns the groups, for that goroutine alone.
+	// Host returns the groups. Only that goroutine may use them.
 	Host() *quorum.Host
-	// Notify has a stream hear at the end of the groups' turn that there is something for it; for
-	// that goroutine alone.
+	// Notify wakes a stream at the end of the groups' turn. Only that goroutine may call it.
 	Notify(l quorum.Listener)
 }
 
 // Options are what a member needs. All are required.
 type Options struct {
-	Server string // the name of this one
+	Server string // the name of this server
 	Group  string // the name of the stream's group
 	Groups Groups
 	// Ask asks the copy on another server for a message.
 	Ask func(server string, q *replica.Question, a *replica.Answer) error
-	// CanCompare reports whether other servers understand it when copies are compared.
+	// CanCompare reports whether the other servers support comparing copies.
 	CanCompare func() bool
 	// Led is called when this server begins to lead the stream, on the stream's goroutine.
 	Led func()
@@ -45,9 +44,9 @@ type Options struct {
 	Ended func()
 }
 
-// Member is a copy of a stream as a machine of its group. The methods of quorum.Machine are
-// called on the goroutine of the groups, which never waits for the stream's: that one waits for
-// it, to propose what a turn has changed. Any goroutine may call the others.
+// Member is a copy of a stream as a machine of its group. The methods of quorum.Machine are called
+// on the groups' goroutine. It never waits for the stream's goroutine, because the stream waits for
+// it when proposing a turn's changes. Any goroutine may call the other methods.
 type Member struct {
 	Stream *stream.Stream
 
@@ -57,17 +56,17 @@ type Member struct {
 	state   atomic.Pointer[Leadership]
 	held    atomic.Bool // it leads, and the stream does not know yet
 	ended   atomic.Bool
-	// leftOut is set with it if the others have gone on without this copy.
+	// leftOut is set along with ended if the others have gone on without this copy.
 	leftOut atomic.Bool
-	// failed is when the copy could not go on, nil if it can.
+	// failed is when the copy failed, nil if it has not.
 	failed atomic.Pointer[time.Time]
 	// answering is set while the copy answers direct gets, or leads.
 	answering atomic.Bool
-	// unsaved counts the bytes of entries and states since the copy was put on disk, and 1 at first.
+	// unsaved counts the bytes of entries and states since the copy was last saved. It starts at 1.
 	unsaved atomic.Int64
-	// saved is the index up to which it is there.
+	// saved is the index up to which the copy is on disk.
 	saved atomic.Uint64
-	// fetched counts reads that other copies have answered since that was logged.
+	// fetched counts the reads that other copies have answered since the last log line about them.
 	fetched atomic.Int64
 
 	// differs is how the copy differed from its leader's when they were compared last, nil if it did not;
@@ -84,17 +83,17 @@ type Member struct {
 
 	lead uint64 // the term that the stream knows of; owned by its goroutine
 
-	lost time.Time // when ShouldReportLost was true; owned by whoever calls it
+	lost time.Time // when ShouldReportLost last returned true; owned by its caller
 }
 
 // Leadership is who leads the stream, as this copy knows.
 type Leadership struct {
 	Leader string    // "" if that is not known
-	Leads  bool      // it is this server, and it serves
-	Since  time.Time // that is so
+	Leads  bool      // this server leads, and serves the stream
+	Since  time.Time // when this state began
 }
 
-// answer is what the stream has found for its group.
+// answer is the result of a request that the group has passed to the stream.
 type answer struct {
 	data []byte
 	err  error
@@ -127,8 +126,8 @@ func (m *Member) Found() error {
 	})
 }
 
-// Restart goes on with a group that this server belongs to. It reports whether there is one:
-// others take the server in otherwise.
+// Restart reopens the group if this server belongs to it, and reports whether it does. Otherwise
+// the other members have to add this server.
 func (m *Member) Restart() (found bool, err error) {
 	err = m.runOnGroups(func() (err error) {
 		h := m.opt.Groups.Host()
@@ -149,8 +148,8 @@ func (m *Member) runOnGroups(f func() error) error {
 	return cmp.Or(ended, err)
 }
 
-// FindGroup has the member look up its group, which has just taken it in, on the goroutine of the
-// groups.
+// FindGroup looks up the member's group, which has just added it. It must be called on the groups'
+// goroutine.
 func (m *Member) FindGroup() {
 	if m.group == nil {
 		m.group = m.opt.Groups.Host().Group(m.opt.Group)
@@ -176,17 +175,17 @@ func (m *Member) passWanted() {
 // Ended reports whether this server does not belong to the group any more.
 func (m *Member) Ended() bool { return m.ended.Load() }
 
-// LeftOut reports whether that is so because the others have gone on without this copy, which may
-// differ from theirs: it must be kept, and not be used.
+// LeftOut reports whether the group has ended here because the others have gone on without this
+// copy. The copy may differ from theirs: it must be kept, but not used.
 func (m *Member) LeftOut() bool { return m.leftOut.Load() }
 
-// RejoinEmpty has the group take in a copy that is new and empty, whatever this server had before.
+// RejoinEmpty abandons this server's former member, so that the group can add a new, empty copy.
 func (m *Member) RejoinEmpty() error {
 	return m.runOnGroups(func() error { return m.opt.Groups.Host().AbandonMember(m.opt.Group) })
 }
 
-// AwaitLeader returns when this server leads the stream and serves it, or patience is over, and
-// reports which of them it was.
+// AwaitLeader waits up to patience for this server to lead and serve the stream, and reports
+// whether it does.
 func (m *Member) AwaitLeader(patience time.Duration) bool {
 	deadline := time.Now().Add(patience)
 	for !m.Leadership().Leads && time.Now().Before(deadline) {
@@ -196,8 +195,8 @@ func (m *Member) AwaitLeader(patience time.Duration) bool {
 	return m.Leadership().Leads
 }
 
-// AwaitFounded is AwaitLeader for a group that Found has begun: it returns when that is on disk, and does
-// not wait for other servers.
+// AwaitFounded is AwaitLeader for a group that Found has begun: it returns when the group is on
+// disk, and does not wait for other servers.
 func (m *Member) AwaitFounded(patience time.Duration) bool {
 	select {
 	case <-m.elected:
@@ -207,8 +206,8 @@ func (m *Member) AwaitFounded(patience time.Duration) bool {
 	}
 }
 
-// HandOver has another server lead, the named one or, without a name, the one that has most, when the
-// copies know of everything that this one has delivered.
+// HandOver transfers leadership to the named server or, if server is empty, to the one with the
+// longest log, once the copies know of everything that this one has delivered.
 func (m *Member) HandOver(server string) error {
 	done := make(chan error, 1)
 	m.handOver(server, done)
@@ -254,8 +253,8 @@ func (m *Member) Copies() (list []quorum.Copy) {
 	return list
 }
 
-// Leave has the stream take back what was not agreed on, and closes the group on this server.
-// Where forget is set the group is gone everywhere, and the journal forgets it.
+// Leave rolls back what was not agreed on, and closes the group on this server. If forget is set,
+// the group is gone everywhere and is removed from the journal.
 func (m *Member) Leave(forget bool) error {
 	return m.runOnGroups(func() error {
 		m.opt.Ended = func() {}
@@ -268,7 +267,7 @@ func (m *Member) Leave(forget bool) error {
 	})
 }
 
-// NumFollowing returns how many consumers the copy has that another server leads. nil has none.
+// NumFollowing returns how many consumers the copy has while another server leads, 0 for a nil Member.
 func (m *Member) NumFollowing() int { return len(m.ListFollowing()) }
 
 // ListFollowing returns the names of those consumers.
@@ -279,7 +278,7 @@ func (m *Member) ListFollowing() []string {
 	return slices.DeleteFunc(slices.Clone(m.Stream.Messages.Consumers()), store.OfAnotherStream)
 }
 
-// Compare has the other copies compare what they have with this one, if it leads.
+// Compare asks the other copies to compare themselves with this one, if it leads.
 func (m *Member) Compare() {
 	if m.Leadership().Leads && m.opt.CanCompare() {
 		m.Stream.RunBetweenTurns(false, m.copy.Compare)
@@ -297,10 +296,10 @@ func (m *Member) closeFailed(err error) {
 	}
 }
 
-// Failed returns when the copy could not go on, nil if it can. It has to be opened anew.
+// Failed returns when the copy failed, nil if it has not. A failed copy has to be reopened.
 func (m *Member) Failed() *time.Time { return m.failed.Load() }
 
-// runInTurn has the stream do something in its turn. What is quick may be done on the goroutine that
+// runInTurn runs f between the stream's turns. If quick is set, f may run on the goroutine that
 // runs the groups.
 func (m *Member) runInTurn(quick bool, f func() error) {
 	ok := m.Stream.RunBetweenTurns(quick, func() {
@@ -319,7 +318,7 @@ func (m *Member) runInTurn(quick bool, f func() error) {
 // Applied implements quorum.Machine.
 func (m *Member) Applied() uint64 { return m.copy.Applied() }
 
-// quickBytes is the size of an entry that is quickly done.
+// quickBytes is the size up to which an entry counts as quick to apply.
 const quickBytes = 16 << 10
 
 // Redo implements quorum.Machine.
@@ -368,14 +367,14 @@ func (m *Member) Lead(term uint64) {
 	m.serveHeld()
 }
 
-// HasAll reports whether this copy has everything that was agreed on, up to a sequence at least; nil has
-// nothing.
+// HasAll reports whether this copy has everything that was agreed on, at least up to the sequence
+// last. It returns false for a nil Member.
 func (m *Member) HasAll(last uint64) bool {
 	return m != nil && m.answering.Load() && m.Stream.Messages.State().LastSeq >= last
 }
 
-// Maintain does what a copy needs once in a while: it serves as soon as it may, tells of damage, and is
-// replaced if it differs from the others. One goroutine calls it.
+// Maintain does a copy's periodic work: it starts serving as soon as it may, logs damage, and has
+// the copy replaced if it differs from the others. One goroutine calls it.
 func (m *Member) Maintain() {
 	m.ServeHeld()
 	m.reportFetched()
@@ -383,15 +382,15 @@ func (m *Member) Maintain() {
 	m.answerDirect()
 }
 
-// answerDirect has a copy that has everything answer direct gets.
+// answerDirect lets a copy that is current start answering direct gets.
 func (m *Member) answerDirect() {
 	if !m.answering.Load() {
 		m.opt.Groups.Enqueue(func() { m.beginAnswering(false) })
 	}
 }
 
-// beginAnswering has a follower answer direct gets if it is current or has just led, on the goroutine of
-// the groups. [JC-46]
+// beginAnswering lets a follower answer direct gets if it is current or has just been the leader.
+// It runs on the groups' goroutine. [JC-46]
 func (m *Member) beginAnswering(led bool) {
 	if m.group == nil || m.term != 0 || !led && !m.group.Current() {
 		return
@@ -400,7 +399,7 @@ func (m *Member) beginAnswering(led bool) {
 	m.runInTurn(false, m.copy.AnswerDirect)
 }
 
-// ServeHeld has the stream serve, if that was held up and need not be any more.
+// ServeHeld starts serving the stream if that was held back and no longer needs to be.
 func (m *Member) ServeHeld() {
 	if m.held.Load() {
 		m.opt.Groups.Enqueue(m.serveHeld)
@@ -477,7 +476,7 @@ func (m *Member) End(err error) {
 
 // State implements quorum.Machine.
 func (m *Member) State(index uint64, ask []byte) ([]byte, error) {
-	if ask != nil && len(ask) == 0 && m.answers[question("state", index, nil)] == nil {
+	if ask != nil && len(ask) == 0 && m.answers[requestKey("state", index, nil)] == nil {
 		return nil, errGone // another copy has got it, and the stream has gone on
 	}
 	return m.askStream("state", index, ask, func() ([]byte, error) { return m.copy.State(index, ask) })
@@ -492,14 +491,15 @@ func (m *Member) Install(index uint64, part []byte, first bool) ([]byte, error) 
 	return m.askStream("install", index, part, func() ([]byte, error) { return m.copy.Install(index, part, first) })
 }
 
-// question returns a key for what is asked.
-func question(what string, index uint64, about []byte) string {
+// requestKey returns the key of a request in Member.answers.
+func requestKey(what string, index uint64, about []byte) string {
 	return fmt.Sprintf("%s %d %s", what, index, about)
 }
 
-// askStream has the stream find an answer, and returns it when the group asks again.
+// askStream runs find on the stream's goroutine and returns quorum.ErrLater. The result is returned
+// when the group repeats the call.
 func (m *Member) askStream(what string, index uint64, about []byte, find func() ([]byte, error)) ([]byte, error) {
-	key := question(what, index, about)
+	key := requestKey(what, index, about)
 	if a := m.answers[key]; a != nil {
 		if !a.done {
 			return nil, quorum.ErrLater

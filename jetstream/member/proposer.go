@@ -33,8 +33,8 @@ func (p proposer) ConfirmLead() (question uint64) {
 	return question
 }
 
-// runAsLeader runs f on the goroutine of the groups, unless the copy does not lead any more and has not
-// heard of that.
+// runAsLeader runs f on the groups' goroutine, unless the copy has lost the leadership and the
+// stream does not know yet.
 func (p proposer) runAsLeader(f func() error) error {
 	err := quorum.ErrNotLeader
 	ended := p.opt.Groups.Call(func() {

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// Registry has all copies of streams with several that are on this server. Any goroutine may use it.
+// Registry holds this server's copies of replicated streams. Any goroutine may use it.
 type Registry struct {
 	mu       sync.Mutex // guards the fields below
 	byGroup  map[string]*Member
@@ -37,7 +37,7 @@ func (r *Registry) Remove(m *Member) {
 	delete(r.byStream, m.Stream)
 }
 
-// OfStream returns the copy that a stream is, nil for a stream with one.
+// OfStream returns the Member of a stream, nil if the stream is not replicated.
 func (r *Registry) OfStream(s *stream.Stream) *Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,10 +75,10 @@ func (r *Registry) CountLed() (n int) {
 	return n
 }
 
-// handOverPatience is how long a server that ends waits for others to lead its streams.
+// handOverPatience is how long a server that shuts down waits for others to take over its streams.
 const handOverPatience = 2 * time.Second
 
-// HandOver has other servers lead all streams.
+// HandOver transfers the leadership of all streams to other servers.
 func (r *Registry) HandOver() {
 	for _, m := range r.All() {
 		if m.Leadership().Leads {

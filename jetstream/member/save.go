@@ -13,11 +13,11 @@ import (
 const (
 	// saveInterval is how often copies are compared and saved.
 	saveInterval = time.Minute
-	// saveBytes is after how much in the logs of all groups they are saved earlier.
+	// saveBytes is how much all groups together may log before copies are saved early.
 	saveBytes = 64 << 20
-	// saveShare bounds the time spent on those early saves to one part in so many.
+	// saveShare limits early saves to 1/saveShare of the time.
 	saveShare = 4
-	// saveLook is how often SaveAll looks whether it is time.
+	// saveLook is how often SaveAll checks whether a save is due.
 	saveLook = time.Second / 4
 )
 
