@@ -15,31 +15,31 @@ import (
 type Question struct {
 	Group  string `json:"group"` // of the copies
 	Seq    uint64 `json:"seq"`
-	Offset int    `json:"offset,omitempty"` // in what is answered, of which an answer has a piece
+	Offset int    `json:"offset,omitempty"` // where in the answer the next piece begins
 
-	// Compared asks instead what the copy had when it was compared with its leader's, at that index.
+	// Compared asks instead what the copy had when it was compared with its leader's at this index.
 	Compared uint64 `json:"compared,omitempty"`
-	// Wrong tells the copy that it was the leader's then, and that most others had something else.
+	// Wrong informs the copy that led at the comparison that it differs from the majority.
 	Wrong bool `json:"wrong,omitempty"`
 }
 
 // Answer is what the other copy has: the message and some that follow it. It is empty if that copy
-// may have it, but not now.
+// may have the message but cannot read it now.
 type Answer struct {
 	Size    int    `json:"size,omitempty"` // of all pieces
 	Piece   []byte `json:"piece,omitempty"`
 	Removed bool   `json:"removed,omitempty"`
 	Lost    bool   `json:"lost,omitempty"` // it is damaged there too
 
-	Compared bool    `json:"compared,omitempty"` // it was
+	Compared bool    `json:"compared,omitempty"` // the copy has done that comparison
 	Differs  *Totals `json:"differs,omitempty"`  // what it had, nil for the same as its leader
 }
 
 const (
-	// answerBytes is how much of an answer comes at once.
+	// answerBytes bounds one piece of an answer.
 	answerBytes = 512 << 10
-	// followBytes is up to where an answer has more than what was asked for: whole segments may be
-	// damaged.
+	// followBytes is the size up to which an answer is filled with the following messages, since whole
+	// segments may be damaged.
 	followBytes = 64 << 10
 )
 
@@ -71,13 +71,13 @@ func AnswerQuestion(from *file.Store, q *Question) *Answer {
 // Fetcher reads messages that are damaged here from other copies. Any goroutine may use it.
 type Fetcher struct {
 	Group string
-	// Servers returns those that have a copy.
+	// Servers returns the other servers that have a copy.
 	Servers func() ([]string, error)
 	// Ask asks the copy on one of them.
 	Ask func(server string, q *Question, a *Answer) error
 
 	mu   sync.Mutex
-	more []byte // what came behind the last message: messages never change
+	more []byte // the messages that followed the last one fetched; messages never change
 }
 
 // Fetch reads a message. The error is store.ErrDeleted if it was removed, store.ErrLost if it is
@@ -131,7 +131,7 @@ func (f *Fetcher) askFor(server string, seq uint64) error {
 	}
 }
 
-// findAnswer finds a message in what has come.
+// findAnswer looks for a message in what has already been received.
 func (f *Fetcher) findAnswer(seq uint64, into *store.Record) bool {
 	for len(f.more) > 0 {
 		v := store.Varints{Rest: f.more}
@@ -156,7 +156,7 @@ func appendMessage(to []byte, r *store.Record) []byte {
 	return append(append(u(to, uint64(len(head)+len(r.Payload))), head...), r.Payload...)
 }
 
-// readMessage reports whether it was one.
+// readMessage decodes what appendMessage wrote, without the length, and reports whether it is valid.
 func readMessage(b []byte, into *store.Record) bool {
 	v := store.Varints{Rest: b}
 	seq, at, ttl := v.Uint(), v.Int(), v.Int()

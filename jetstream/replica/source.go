@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// partBytes is how much of a stream an answer has, unless a message is larger.
+	// partBytes bounds the messages of one answer, unless a single message is larger.
 	partBytes = 128 << 10
 	// MaxPieceBytes bounds what State returns.
 	MaxPieceBytes = 1 << 20
@@ -52,8 +52,8 @@ type Source struct {
 	answer []byte
 }
 
-// State returns a part of a stream's state as of an index: the first one, as of now, when ask
-// is nil. It is what a machine of jetstream/quorum does by that name.
+// State returns a part of a stream's state as of an index. If ask is nil it returns the first part,
+// of the current state. It does the work of quorum.Machine's State.
 func (s *Source) State(from *file.Store, index uint64, ask []byte) ([]byte, error) {
 	var q question
 	if ask == nil {
@@ -72,7 +72,7 @@ func (s *Source) State(from *file.Store, index uint64, ask []byte) ([]byte, erro
 	if s.image == nil || s.index != index {
 		return nil, errNoImage
 	}
-	if err := s.find(q); err != nil {
+	if err := s.prepareAnswer(q); err != nil {
 		return nil, err
 	}
 	if q.offset > uint64(len(s.answer)) {
@@ -87,8 +87,8 @@ func (s *Source) State(from *file.Store, index uint64, ask []byte) ([]byte, erro
 	return append([]byte{byte(q.phase), more}, piece...), nil
 }
 
-// find has the whole answer to a question, which may have been asked for its first piece.
-func (s *Source) find(q question) error {
+// prepareAnswer builds the whole answer to a question, unless that was done for an earlier piece.
+func (s *Source) prepareAnswer(q question) error {
 	q.offset = 0
 	if s.answer != nil && s.asked == q {
 		return nil

@@ -18,12 +18,12 @@ var (
 type Target struct {
 	asked  question
 	answer []byte // the pieces so far
-	next   uint64 // the stream's in the end
+	next   uint64 // the stream's next sequence once the copy is complete
 }
 
-// Install takes a part of another copy's state as of an index. It returns what to ask for
-// next, nil if the copy is as of that index. seen is called with each message that comes. It is
-// what a machine of jetstream/quorum does by that name.
+// Install takes a part of another copy's state as of an index. It returns what to ask for next, or
+// nil once the copy has reached that index. seen is called with each message received. It does the
+// work of quorum.Machine's Install.
 func (t *Target) Install(into *file.Store, index uint64, part []byte, first bool, seen func(m *store.Record)) (ask []byte, err error) {
 	if first {
 		*t = Target{}
@@ -52,10 +52,10 @@ func (t *Target) Install(into *file.Store, index uint64, part []byte, first bool
 	return t.asked.encode(), nil
 }
 
-// maxAnswerBytes is above what the largest message takes, or the state of 100,000 consumers.
+// maxAnswerBytes is more than the largest message takes, or the state of 100,000 consumers.
 const maxAnswerBytes = 2 * store.MaxRecordBytes
 
-// applyAnswer does what an answer says, and finds the next question.
+// applyAnswer applies an answer to the store, and sets the next question.
 func (t *Target) applyAnswer(into *file.Store, index, next uint64, data []byte, seen func(m *store.Record)) (done bool, err error) {
 	switch t.asked.phase {
 	case begin:

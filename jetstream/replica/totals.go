@@ -9,19 +9,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Totals are what all copies of a stream have in common when they have done the same.
+// Totals are figures that are equal on all copies of a stream that have applied the same entries.
 type Totals struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
 	First    uint64 `json:"first"`
 	Last     uint64 `json:"last"`
 	Subjects uint64 `json:"subjects"`
-	// Consumers is a checksum of how far they are.
+	// Consumers is a checksum of the consumers' positions.
 	Consumers uint64 `json:"consumers"`
 }
 
-// TotalsOf returns those of a copy, and reports whether they can be compared: not while messages are
-// damaged there, which others are to replace.
+// TotalsOf returns the totals of a copy, and whether they can be compared. They cannot while the
+// copy has damaged messages that other copies have yet to replace.
 func TotalsOf(s store.Stream) (t Totals, ok bool) {
 	st := s.State()
 	t = Totals{Messages: st.Messages, Bytes: st.Bytes, First: st.FirstSeq, Last: st.LastSeq, Subjects: uint64(st.Subjects)}
@@ -41,7 +41,7 @@ func TotalsOf(s store.Stream) (t Totals, ok bool) {
 	return t, st.Lost.Count == 0
 }
 
-// String returns them for people.
+// String formats the totals for the log.
 func (t Totals) String() string {
 	return fmt.Sprintf("%d messages from %d to %d, %d bytes, %d subjects, consumers %08x", t.Messages, t.First, t.Last, t.Bytes, t.Subjects, t.Consumers)
 }
