@@ -9,8 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Batch is what was appended to all logs since the last one, and what is not needed any
-// more.
+// Batch holds what was appended to all logs since the last batch, and the records to remove.
 type Batch struct {
 	journal *Journal
 	writes  []write
@@ -21,15 +20,15 @@ type Batch struct {
 // write is one record on its way to the store.
 type write struct {
 	log string
-	// content has a slice of entries of its own: the record may lose some before they
-	// are written, and a later one says so.
+	// content has its own slice of entries: the record may lose some before they are written, and a
+	// later record says so.
 	content content
 	record  *record // nil if there is only a state
-	seq     uint64  // that the store has given
+	seq     uint64  // assigned by the store
 }
 
-// purge removes records of a log: those before the one to keep or, without that, before
-// the nth write of the batch.
+// purge removes the records of a log that come before keep or, if keep is nil, before the nth write
+// of the batch.
 type purge struct {
 	log  string
 	keep *record
@@ -40,8 +39,8 @@ type purge struct {
 	done  bool
 }
 
-// stage has the next batch write a record, or only the state.
-func (j *Journal) stage(l *Log, r *record, sync bool) {
+// stageWrite adds a record to the next batch, or only the log's state if r is nil.
+func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
 	w := write{log: l.name, record: r, content: content{anew: l.anew, base: l.base, state: l.state}}
 	l.anew = false
 	if r != nil {
@@ -51,9 +50,9 @@ func (j *Journal) stage(l *Log, r *record, sync bool) {
 	j.staged.sync = j.staged.sync || sync
 }
 
-// purge has the next batch remove the records that a log does not need any more. One
-// with its state has to be staged next.
-func (j *Journal) purge(l *Log) {
+// stagePurge makes the next batch remove the records that a log no longer needs. A record with the
+// log's state must be staged next.
+func (j *Journal) stagePurge(l *Log) {
 	p := purge{log: l.name, nth: len(j.staged.writes)}
 	if len(l.records) > 0 {
 		p.keep = l.records[0]
@@ -61,8 +60,8 @@ func (j *Journal) purge(l *Log) {
 	j.staged.purges = append(j.staged.purges, p)
 }
 
-// Take returns what there is to write, nil if there is nothing. The batch before has to
-// be finished.
+// Take returns the batch to write, nil if there is nothing to write. The previous batch must be
+// finished.
 func (j *Journal) Take() *Batch {
 	if len(j.staged.writes) == 0 && len(j.staged.purges) == 0 && !j.staged.sync {
 		return nil
@@ -73,8 +72,8 @@ func (j *Journal) Take() *Batch {
 	return &b
 }
 
-// WaitsForDisk reports whether Write makes the batch durable, and all before it. What was only appended by
-// AppendUnsynced is left to the system.
+// WaitsForDisk reports whether Write makes this batch and all earlier ones durable. A batch with
+// only entries from AppendUnsynced is left to the operating system.
 func (b *Batch) WaitsForDisk() bool { return b.sync }
 
 // Write makes the batch durable, if WaitsForDisk says so. After store.ErrFull it can be written again; after another
@@ -105,7 +104,7 @@ func (b *Batch) Write() error {
 	}
 	for i := range b.purges {
 		p := &b.purges[i]
-		p.below = b.bound(p)
+		p.below = b.purgeBound(p)
 		_, err := s.Purge(store.Purge{Filter: p.log, Seq: p.below})
 		if err != nil && !errors.Is(err, store.ErrFull) {
 			return fmt.Errorf("cut journal: %w", err)
@@ -126,8 +125,8 @@ func (b *Batch) Write() error {
 	return nil
 }
 
-// bound returns the sequence below which a purge removes.
-func (b *Batch) bound(p *purge) uint64 {
+// purgeBound returns the sequence below which a purge removes records.
+func (b *Batch) purgeBound(p *purge) uint64 {
 	if p.seq > 0 {
 		return p.seq
 	}
@@ -161,5 +160,5 @@ func (j *Journal) Finish(b *Batch) {
 			j.staged.purges = append(j.staged.purges, purge{log: p.log, seq: p.below})
 		}
 	}
-	j.evict()
+	j.evictOldest()
 }

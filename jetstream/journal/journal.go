@@ -20,8 +20,7 @@ const MaxNameBytes = 255
 
 // Options say where a journal is.
 type Options struct {
-	// Store has the folder, the keys and the sizes. Limits and the level are the
-	// journal's own.
+	// Store gives the folder, the keys and the sizes. The journal sets the limits and the sync level.
 	Store file.Options
 	// RecentBytes of the newest entries stay in memory, 0 = 16 MiB.
 	RecentBytes int
@@ -37,7 +36,7 @@ type Journal struct {
 	// scratch is memory for the records of a batch, used by whoever writes it.
 	scratch []byte
 	place   uint64 // the last record that is durable
-	// written is the last record that a killed process leaves, in an Unsynced journal.
+	// written is the last record that survives a killed process, in an Unsynced journal.
 	written  uint64
 	unsynced bool // Options.Unsynced; immutable
 
@@ -72,7 +71,7 @@ func Open(opt Options) (*Journal, error) {
 // load reads all records.
 func (j *Journal) load() error {
 	for _, d := range j.store.Recovery().Damage {
-		if d.File != "checkpoint" { // which is made anew out of the rest
+		if d.File != "checkpoint" { // which is rebuilt from the other files
 			return fmt.Errorf("%w: %s", ErrDamaged, d)
 		}
 	}
@@ -90,12 +89,12 @@ func (j *Journal) load() error {
 		}
 		c, err := parseRecord(rec.Payload)
 		if err == nil {
-			err = j.log(string(rec.Subject)).replay(&c, seq)
+			err = j.ensureLog(string(rec.Subject)).replayRecord(&c, seq)
 		}
 		if err != nil {
 			return fmt.Errorf("%w: record %d of %s: %w", ErrDamaged, seq, rec.Subject, err)
 		}
-		j.evict()
+		j.evictOldest()
 		from = seq + 1
 	}
 	j.place = j.store.State().LastSeq
@@ -103,8 +102,8 @@ func (j *Journal) load() error {
 	return nil
 }
 
-// log returns a log, which is made if there is none.
-func (j *Journal) log(name string) *Log {
+// ensureLog returns a log, and creates it if there is none.
+func (j *Journal) ensureLog(name string) *Log {
 	l := j.logs[name]
 	if l == nil {
 		l = &Log{journal: j, name: name}
@@ -122,7 +121,7 @@ func (j *Journal) Create(name string) (*Log, error) {
 	if !validName(name) {
 		return nil, fmt.Errorf("log %q: not a name", name)
 	}
-	return j.log(name), nil
+	return j.ensureLog(name), nil
 }
 
 // Names returns the names of all logs, in no order.
@@ -140,17 +139,17 @@ func (j *Journal) Remove(name string) {
 	if l == nil {
 		return
 	}
-	l.drop(0, len(l.records))
+	l.dropRecords(0, len(l.records))
 	delete(j.logs, name)
 	j.staged.purges = append(j.staged.purges, purge{log: name, nth: len(j.staged.writes)})
 	j.staged.sync = true
 }
 
-// Sync has the next batch make durable what was appended by AppendUnsynced.
+// Sync makes the next batch sync what AppendUnsynced has appended.
 func (j *Journal) Sync() { j.staged.sync = j.staged.sync || j.written > j.place }
 
-// Place returns the number of the last record that is durable. It never gets less, but
-// for a disk that has gone back in time.
+// Place returns the number of the last durable record. It never decreases, unless the disk has gone
+// back in time.
 func (j *Journal) Place() uint64 { return j.place }
 
 // Bytes returns how much the journal has stored.
@@ -165,14 +164,14 @@ func (j *Journal) Maintain() error {
 // Close closes the journal. What Take has not returned is lost.
 func (j *Journal) Close() error { return j.store.Close() }
 
-// remember puts a record among those with their data in memory.
-func (j *Journal) remember(r *record) {
+// cacheRecord adds a record to those whose data is in memory.
+func (j *Journal) cacheRecord(r *record) {
 	r.recent = j.recent.PushBack(r)
 	j.recentBytes += r.bytes
 }
 
-// release takes a record out of those with their data in memory.
-func (j *Journal) release(r *record) {
+// uncacheRecord removes a record from those whose data is in memory.
+func (j *Journal) uncacheRecord(r *record) {
 	if r.recent != nil {
 		j.recent.Remove(r.recent)
 		j.recentBytes -= r.bytes
@@ -180,14 +179,14 @@ func (j *Journal) release(r *record) {
 	}
 }
 
-// evict leaves the oldest data to the disk.
-func (j *Journal) evict() {
+// evictOldest drops the data of the oldest written records from memory, down to maxRecent.
+func (j *Journal) evictOldest() {
 	for j.recentBytes > j.maxRecent {
 		r := j.recent.Front().Value.(*record)
 		if r.seq == 0 {
 			return // not written yet
 		}
-		j.release(r)
+		j.uncacheRecord(r)
 		r.entries = slices.Clone(r.entries) // others may be reading them
 		for i := range r.entries {
 			r.entries[i].Data = nil
@@ -195,8 +194,8 @@ func (j *Journal) evict() {
 	}
 }
 
-// read returns the entries of a record with their data.
-func (j *Journal) read(r *record) ([]Entry, error) {
+// readEntries returns the entries of a record with their data.
+func (j *Journal) readEntries(r *record) ([]Entry, error) {
 	if r.recent != nil {
 		return r.entries, nil
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// ErrCut is the answer to whoever asks for entries that were cut.
+// ErrCut is returned for entries that were cut from the log.
 var ErrCut = errors.New("entries were cut from the log")
 
 // Log is one log of a journal. It belongs to the journal's goroutine.
@@ -21,8 +21,8 @@ type Log struct {
 	records []*record
 }
 
-// record is where some entries of a log are. They are consecutive, also with those of
-// the next record, and there is at least one.
+// record holds at least one entry of a log. The entries are consecutive, and continue in the next
+// record.
 type record struct {
 	entries []Entry       // without data, if that is only on disk
 	bytes   int           // what they take in memory
@@ -61,7 +61,7 @@ func (l *Log) Last() Mark {
 	return l.base
 }
 
-// Bytes returns about how much its entries take.
+// Bytes returns the approximate size of the log's entries.
 func (l *Log) Bytes() (n int) {
 	for _, r := range l.records {
 		n += r.bytes
@@ -69,21 +69,21 @@ func (l *Log) Bytes() (n int) {
 	return n
 }
 
-// Term returns the term of the entry at an index, and whether it is known: that of
-// the base still is.
+// Term returns the term of the entry at an index, and whether it is known. The term of the base is
+// known.
 func (l *Log) Term(index uint64) (uint64, bool) {
 	if index == l.base.Index {
 		return l.base.Term, true
 	}
-	r := l.find(index)
+	r := l.findRecord(index)
 	if r == len(l.records) || index < l.records[r].first() {
 		return 0, false
 	}
 	return l.records[r].entries[index-l.records[r].first()].Term, true
 }
 
-// find returns the first record that ends at index or later.
-func (l *Log) find(index uint64) int {
+// findRecord returns the first record that ends at index or later.
+func (l *Log) findRecord(index uint64) int {
 	i, _ := slices.BinarySearchFunc(l.records, index, func(r *record, index uint64) int {
 		if r.last().Index < index {
 			return -1
@@ -104,8 +104,8 @@ func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 	}
 	var list []Entry
 	size := uint64(0)
-	for _, r := range l.records[l.find(first):] {
-		entries, err := l.journal.read(r)
+	for _, r := range l.records[l.findRecord(first):] {
+		entries, err := l.journal.readEntries(r)
 		if err != nil {
 			return nil, fmt.Errorf("log %s: %w", l.name, err)
 		}
@@ -126,15 +126,15 @@ func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 // SetState changes the state. It is written with what is appended next.
 func (l *Log) SetState(state []byte) { l.state = state }
 
-// Append adds entries, which take the place of all from the index of the first one on.
-// Without any only the state is written. The log keeps the slice.
-func (l *Log) Append(entries []Entry) error { return l.append(entries, true) }
+// Append adds entries, which replace everything from the first one's index on. With no entries only
+// the state is written. The log keeps the slice.
+func (l *Log) Append(entries []Entry) error { return l.appendEntries(entries, true) }
 
-// AppendUnsynced is Append for what may be lost with the power, in a journal that allows it. Whatever is
-// appended later is lost before.
-func (l *Log) AppendUnsynced(entries []Entry) error { return l.append(entries, false) }
+// AppendUnsynced is Append for entries that may be lost in a power failure, in a journal that
+// allows it. If they are lost, so is everything appended later.
+func (l *Log) AppendUnsynced(entries []Entry) error { return l.appendEntries(entries, false) }
 
-func (l *Log) append(entries []Entry, sync bool) error {
+func (l *Log) appendEntries(entries []Entry, sync bool) error {
 	if len(l.state) > MaxStateBytes {
 		return fmt.Errorf("log %s: state of %d bytes", l.name, len(l.state))
 	}
@@ -147,7 +147,7 @@ func (l *Log) append(entries []Entry, sync bool) error {
 		}
 	}
 	if len(entries) == 0 {
-		l.journal.stage(l, nil, sync)
+		l.journal.stageWrite(l, nil, sync)
 		return nil
 	}
 	if first := entries[0].Index; first <= l.base.Index || first > l.Last().Index+1 {
@@ -160,23 +160,23 @@ func (l *Log) append(entries []Entry, sync bool) error {
 			n++
 		}
 		r := newRecord(entries[:n:n])
-		l.add(r)
-		l.journal.stage(l, r, sync)
+		l.addRecord(r)
+		l.journal.stageWrite(l, r, sync)
 		entries = entries[n:]
 	}
 	return nil
 }
 
-// add puts a record behind the log, in the place of what is there.
-func (l *Log) add(r *record) {
-	l.trim(r.first())
+// addRecord appends a record to the log, replacing the entries from its first index on.
+func (l *Log) addRecord(r *record) {
+	l.dropFrom(r.first())
 	l.records = append(l.records, r)
-	l.journal.remember(r)
+	l.journal.cacheRecord(r)
 }
 
-// trim forgets the entries from an index on.
-func (l *Log) trim(from uint64) {
-	i := l.find(from)
+// dropFrom drops the entries from an index on.
+func (l *Log) dropFrom(from uint64) {
+	i := l.findRecord(from)
 	if i == len(l.records) {
 		return
 	}
@@ -184,13 +184,13 @@ func (l *Log) trim(from uint64) {
 		r.entries = r.entries[:from-r.first()]
 		i++
 	}
-	l.drop(i, len(l.records))
+	l.dropRecords(i, len(l.records))
 }
 
-// drop forgets some records.
-func (l *Log) drop(i, j int) {
+// dropRecords drops l.records[i:j].
+func (l *Log) dropRecords(i, j int) {
 	for _, r := range l.records[i:j] {
-		l.journal.release(r)
+		l.journal.uncacheRecord(r)
 	}
 	l.records = slices.Delete(l.records, i, j)
 }
@@ -202,14 +202,14 @@ func (l *Log) Cut(index uint64, state []byte) error {
 		return fmt.Errorf("log %s: cut at %d, which it does not have", l.name, index)
 	}
 	l.state = state
-	l.shorten(Mark{index, term})
-	l.journal.purge(l)
+	l.dropThrough(Mark{index, term})
+	l.journal.stagePurge(l)
 	return l.Append(nil)
 }
 
-// shorten forgets the entries up to a mark.
-func (l *Log) shorten(base Mark) {
-	l.drop(0, l.find(base.Index+1))
+// dropThrough drops the entries up to and including a mark.
+func (l *Log) dropThrough(base Mark) {
+	l.dropRecords(0, l.findRecord(base.Index+1))
 	l.base = base
 	if len(l.records) > 0 && l.records[0].first() <= base.Index {
 		r := l.records[0]
@@ -217,17 +217,17 @@ func (l *Log) shorten(base Mark) {
 	}
 }
 
-// Reset forgets all entries, has the log begin behind a mark, and sets the state.
+// Reset drops all entries, restarts the log after a mark, and sets the state.
 func (l *Log) Reset(base Mark, state []byte) error {
-	l.drop(0, len(l.records))
+	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state
-	l.journal.purge(l)
+	l.journal.stagePurge(l)
 	l.anew = true
 	return l.Append(nil)
 }
 
-// replay does once more what a record says that was written before.
-func (l *Log) replay(c *content, seq uint64) error {
+// replayRecord applies a record that was read from disk.
+func (l *Log) replayRecord(c *content, seq uint64) error {
 	l.state = c.state
 	first := l.Last().Index + 1
 	if len(c.entries) > 0 {
@@ -235,10 +235,10 @@ func (l *Log) replay(c *content, seq uint64) error {
 	}
 	switch {
 	case c.anew:
-		l.drop(0, len(l.records))
+		l.dropRecords(0, len(l.records))
 		l.base = c.base
 	case c.base.Index > l.base.Index, c.base.Index == l.base.Index && l.base.Term == 0:
-		l.shorten(c.base)
+		l.dropThrough(c.base)
 	}
 	if len(l.records) == 0 && first > l.base.Index+1 {
 		// What was between has been cut since. A later record says so, with the term.
@@ -252,11 +252,11 @@ func (l *Log) replay(c *content, seq uint64) error {
 	}
 	r := newRecord(c.entries)
 	r.seq = seq
-	l.add(r)
+	l.addRecord(r)
 	return nil
 }
 
-// validName reports whether a log can have a name: it is one token of a subject.
+// validName reports whether name is valid for a log: it must be one token of a subject.
 func validName(name string) bool {
 	if name == "" || len(name) > MaxNameBytes {
 		return false

@@ -23,7 +23,7 @@ const (
 	// everything else that is in one.
 	MaxEntryBytes = store.MaxRecordBytes - MaxStateBytes - 4<<10
 
-	// splitBytes is where the entries of one write go on in another record.
+	// splitBytes is the size at which the entries of one write continue in another record.
 	splitBytes = 4 << 20
 	// leastEntry is the size of an entry without data in a record.
 	leastEntry = 3
@@ -49,7 +49,7 @@ type content struct {
 	entries []Entry
 }
 
-// maxRecordBytes returns at most how many bytes the record of c takes.
+// maxRecordBytes returns an upper bound on the size of c's record.
 func maxRecordBytes(c *content) int {
 	size := 2 + 5*binary.MaxVarintLen64 + len(c.state)
 	for i := range c.entries {
