@@ -18,13 +18,13 @@ type Directory struct {
 	accounts map[string]map[string]*Listing
 }
 
-// Listing is a stream in the directory. It is not changed: a change makes another one.
+// Listing is a stream in the directory. It is immutable: a change makes a new one.
 type Listing struct {
 	*Stream
 	Settings *api.StreamConfig // nil for one that was deleted
 }
 
-// Note takes a change that was agreed on.
+// Note records a change that was agreed on.
 func (d *Directory) Note(k Key, s *Stream) {
 	l := &Listing{Stream: s}
 	if s.Deleted.IsZero() {
@@ -44,14 +44,14 @@ func (d *Directory) Note(k Key, s *Stream) {
 	d.accounts[k.Account][k.Stream] = l
 }
 
-// Get returns a stream, also one that was deleted, nil if it has never been.
+// Get returns a stream, even a deleted one, or nil if the directory does not know it.
 func (d *Directory) Get(account, stream string) *Listing {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.accounts[account][stream]
 }
 
-// Live returns a stream that is there, nil if there is none.
+// Live returns a stream that has not been deleted, nil if there is none.
 func (d *Directory) Live(account, stream string) *Listing {
 	if l := d.Get(account, stream); l != nil && l.Settings != nil {
 		return l
@@ -59,7 +59,7 @@ func (d *Directory) Live(account, stream string) *Listing {
 	return nil
 }
 
-// AwaitDeleted returns when the directory knows that a stream was deleted, or has waited too long.
+// AwaitDeleted waits until the directory knows that a stream was deleted, for about a second at most.
 func (d *Directory) AwaitDeleted(k Key, id string) {
 	d.await(func() bool {
 		l := d.Live(k.Account, k.Stream)
@@ -67,8 +67,8 @@ func (d *Directory) AwaitDeleted(k Key, id string) {
 	})
 }
 
-// AwaitAlone returns when the directory knows that a stream has no group any more, or has waited too
-// long.
+// AwaitAlone waits until the directory knows that a stream no longer has a group, for about a
+// second at most.
 func (d *Directory) AwaitAlone(k Key) {
 	d.await(func() bool {
 		l := d.Live(k.Account, k.Stream)
@@ -76,7 +76,7 @@ func (d *Directory) AwaitAlone(k Key) {
 	})
 }
 
-// AwaitChanged returns when the directory has another listing of a stream than old, or has waited too long.
+// AwaitChanged waits until a stream's listing is no longer old, for about a second at most.
 func (d *Directory) AwaitChanged(k Key, old *Listing) {
 	d.await(func() bool { return d.Get(k.Account, k.Stream) != old })
 }
@@ -101,7 +101,7 @@ func (d *Directory) Each(account string, f func(name string, l *Listing) bool) {
 	}
 }
 
-// All returns all streams that are there.
+// All returns all streams that have not been deleted.
 func (d *Directory) All() map[Key]*Listing {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -116,15 +116,15 @@ func (d *Directory) All() map[Key]*Listing {
 	return all
 }
 
-// Clear forgets all streams: what comes next is another list.
+// Clear forgets all streams, before the server joins another list.
 func (d *Directory) Clear() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.accounts = nil
 }
 
-// Desired returns where the copies shall be, and what that waits for. id returns a server's name as
-// groups have it.
+// Desired returns where the copies should be, and what the change is waiting for. id returns the
+// peer ID of a server.
 func (l *Listing) Desired(id func(server string) string, typ, text string) *api.Desired {
 	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
 	if o := l.Origin; o != nil {

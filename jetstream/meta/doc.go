@@ -1,14 +1,13 @@
-// Package meta has the list of all streams of a system: which there are, where their copies
-// are, and where they shall be. All servers with streams keep it the same, as a group of
+// Package meta holds the list of all streams of a system: which streams exist, where their copies
+// are, and where they should be. All servers with streams replicate it, as a group of
 // jetstream/quorum.
 //
-// The list is kept like a stream: one subject for each stream, of which the last message
-// counts. So it has no format, no snapshot and no catching up of its own.
+// The list is stored like a stream, with one subject for each stream, whose last message counts. So
+// it needs no format, snapshot or catching up of its own.
 //
 //	subject  ORDERS.SHOP            the stream, and its account
 //	payload  a Stream as JSON
 //
-// A stream that was deleted leaves a message that says so with its id: a server that was away
-// removes the stream with that id and no other. What the list does not know at all is not
-// removed anywhere.
+// A deleted stream leaves a message with its id: a server that was away removes the stream with
+// that id and no other. A stream that the list does not know at all is not removed anywhere.
 package meta

@@ -17,8 +17,8 @@ import (
 // Key names a stream in a system.
 type Key struct{ Account, Stream string }
 
-// subject returns where the list has a stream. Names of streams have no dots, those of
-// accounts may.
+// subject returns the subject of a stream in the list. Stream names have no dots; account names
+// may.
 func (k Key) subject() string { return k.Stream + "." + k.Account }
 
 func parseKey(subject []byte) (k Key, ok bool) {
@@ -26,26 +26,26 @@ func parseKey(subject []byte) (k Key, ok bool) {
 	return k, ok && k.Stream != "" && k.Account != ""
 }
 
-// Stream is what the list has of one. It is not changed: a change makes another one.
+// Stream is the list's entry for a stream. It is immutable: a change makes a new one.
 type Stream struct {
-	// ID tells it from others that had its name before.
+	// ID distinguishes it from earlier streams of the same name.
 	ID string `json:"id"`
 	// Config is the configuration, as the API has it.
 	Config json.RawMessage `json:"config,omitempty"`
-	// Revision is counted with each change of the configuration.
+	// Revision is incremented with each change of the entry.
 	Revision uint64 `json:"revision,omitempty"`
-	// Members are the servers that shall have a copy. Its group, if it has one, sees to it.
+	// Members are the servers that should have a copy. The stream's group, if it has one, brings that about.
 	Members []string  `json:"members,omitempty"`
 	Created time.Time `json:"created,omitzero"`
 	// Origin is where the stream was before it was moved last, nil for one that was not.
 	Origin *Origin `json:"origin,omitempty"`
-	// Group is the group of its copies, and Identity that of their stores: "" and 0 for a stream
-	// with one copy.
+	// Group names the group of its copies, and Identity is the identity of their stores: "" and 0 for a
+	// stream with one copy.
 	Group    string `json:"group,omitempty"`
 	Identity uint64 `json:"identity,omitempty"`
 	// Holder is the server that has the stream when the group begins: only that one may begin it.
 	Holder string `json:"holder,omitempty"`
-	// Former is how far the copy of a nats-server was that the group began with, nil for other streams.
+	// Former is the position of the nats-server copy from which the group began, nil for other streams.
 	Former *layout.Former `json:"former,omitempty"`
 	// Deleted is when it was deleted, zero for a stream that is there.
 	Deleted time.Time `json:"deleted,omitzero"`
@@ -62,15 +62,15 @@ const deletedAge = 30 * 24 * time.Hour
 
 // Options are what a list needs.
 type Options struct {
-	// Store has the folder and the keys; the rest is the list's own.
+	// Store gives the folder and the keys; the list sets the other fields.
 	Store file.Options
-	// Agreed is called with each change that has been agreed on, in their order: by Open with
-	// the latest one of each stream.
+	// Agreed is called with each change that has been agreed on, in order. Open calls it with the
+	// latest change of each stream.
 	Agreed func(k Key, s *Stream)
 }
 
-// List is one server's copy. Its methods belong to the goroutine of the groups' host; it is a
-// quorum.Machine but for End.
+// List is one server's copy of the list. Its methods belong to the groups' goroutine. It implements
+// quorum.Machine except for End.
 type List struct {
 	store   *file.Store
 	agreed  func(Key, *Stream)
@@ -94,7 +94,7 @@ type proposal struct {
 	changes []change
 }
 
-// identity is that of every list's store: all copies have the same.
+// identity is the identity of the list's store, the same for all copies.
 const identity = 1
 
 // Open opens or makes a copy of the list.
@@ -145,7 +145,7 @@ func parseChange(r *store.Record) (c change, err error) {
 	return change{k, s}, nil
 }
 
-// Get returns a stream, nil if there is none. A leader has what it has proposed, too.
+// Get returns a stream, nil if there is none. On the leader that includes changes not yet agreed on.
 func (l *List) Get(k Key) *Stream {
 	if s := l.streams[k]; s != nil && s.Deleted.IsZero() {
 		return s
@@ -171,7 +171,7 @@ func (l *List) Each(f func(k Key, s *Stream)) {
 // ErrNotLeader means that another server changes the list.
 var ErrNotLeader = errors.New("this server does not lead the list of streams")
 
-// Put has the leader add or change a stream.
+// Put adds or changes a stream. Only the leader may call it.
 func (l *List) Put(k Key, s *Stream) error {
 	if !l.leads {
 		return ErrNotLeader
@@ -192,7 +192,7 @@ func (l *List) Put(k Key, s *Stream) error {
 	return nil
 }
 
-// Delete has the leader delete a stream, and forget those that were deleted long ago.
+// Delete deletes a stream, and forgets those that were deleted long ago. Only the leader may call it.
 func (l *List) Delete(k Key) error {
 	s := l.Get(k)
 	if s == nil {
@@ -210,8 +210,8 @@ func (l *List) Delete(k Key) error {
 	return l.Put(k, &Stream{ID: s.ID, Members: s.Members, Deleted: now})
 }
 
-// Changes returns what was changed since the last call as an entry with an index, nil if
-// nothing was. It is what a group's Propose calls.
+// Changes returns the changes since the last call as the entry for an index, nil if there are none.
+// It is called from a group's Propose.
 func (l *List) Changes(index uint64) ([]byte, error) {
 	entry, err := l.store.Changes(index)
 	if err != nil || entry == nil {

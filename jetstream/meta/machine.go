@@ -19,7 +19,7 @@ func (l *List) Redo(index uint64, entry []byte) error {
 	return err
 }
 
-// applyWith has the store do something that brings streams, and returns them.
+// applyWith calls do, which adds records to the store, and applies and returns the changes in them.
 func (l *List) applyWith(do func(seen func(*store.Record)) error) (list []change, err error) {
 	var bad error
 	err = do(func(r *store.Record) {
@@ -65,8 +65,8 @@ func (l *List) Lead(uint64) {
 	l.failed = errors.Join(l.failed, l.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 
-// Follow is called when it does not lead. What was not agreed on is taken back. If that fails,
-// the next entry does too, and ends the group here.
+// Follow is called when this server does not lead, and rolls back what was not agreed on. If that
+// fails, so does the next entry, which ends the group on this server.
 func (l *List) Follow(string) {
 	if !l.leads {
 		return
@@ -80,7 +80,7 @@ func (l *List) State(index uint64, ask []byte) ([]byte, error) {
 	return l.source.State(l.store, index, ask)
 }
 
-// Install takes such a part.
+// Install takes a part that State has returned on another copy.
 func (l *List) Install(index uint64, part []byte, first bool) (ask []byte, err error) {
 	list, err := l.applyWith(func(seen func(*store.Record)) error {
 		ask, err = l.target.Install(l.store, index, part, first, seen)
@@ -90,8 +90,8 @@ func (l *List) Install(index uint64, part []byte, first bool) (ask []byte, err e
 	return ask, err
 }
 
-// Sync puts the list on disk and returns the index up to which it is there: the group's log
-// may forget that.
+// Sync syncs the list to disk and returns the index that it covers, up to which the group's log may
+// be cut.
 func (l *List) Sync() (applied uint64, err error) {
 	applied = l.Applied()
 	return applied, l.store.Sync()

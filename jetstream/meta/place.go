@@ -9,12 +9,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Server is one that can have copies of streams, as the others know it.
+// Server is a server that can have copies of streams, as the others know it.
 type Server struct {
 	Name    string
 	Cluster string
 	Tags    []string // of the configuration; letter case does not matter
-	// UniqueTag is the beginning of a tag that no two copies of a stream may share, "" for none.
+	// UniqueTag is the prefix of a tag that no two copies of a stream may share, "" for none.
 	UniqueTag string
 	// Memory and File are how many bytes streams may still reserve there.
 	Memory, File int64
@@ -26,7 +26,7 @@ type Server struct {
 	Full bool
 }
 
-// noNewCopies is a tag of servers that get no copies unless they have them. [JC-31]
+// noNewCopies is the tag of servers that keep their copies but get no new ones. [JC-31]
 const noNewCopies = "!jetstream"
 
 // Request is a stream that needs a place.
@@ -38,7 +38,7 @@ type Request struct {
 	Has []string
 }
 
-// obstacle is why a server does not get a copy. The last one that any server has is told.
+// obstacle is why a server does not get a copy. The highest value among all servers is reported.
 type obstacle uint8
 
 const (
@@ -50,17 +50,17 @@ const (
 	tooManyGroups
 )
 
-// Place returns the servers that shall have the copies of a stream, sorted: those that have
-// it first, then those with the fewest streams. All are in one cluster: the one that the
-// placement names, or that of the client if it has room, or another one. [JC-30] [JC-31]
+// Place returns the servers for the copies of a stream, sorted by name. It prefers servers that
+// already have the stream, then those with the fewest streams. All are in one cluster: the one that
+// the placement names, or else the client's if it has room, or else another one. [JC-30] [JC-31]
 func Place(servers []Server, r *Request) ([]string, *api.Error) {
 	placement := r.Config.Placement
 	if placement == nil {
 		placement = &api.Placement{}
 	}
 	var worst obstacle
-	for _, cluster := range clusters(servers, placement.Cluster, r) {
-		chosen, why := choose(servers, cluster, placement.Tags, r)
+	for _, cluster := range rankClusters(servers, placement.Cluster, r) {
+		chosen, why := chooseServers(servers, cluster, placement.Tags, r)
 		if len(chosen) > 0 {
 			return chosen, nil
 		}
@@ -85,8 +85,8 @@ func (o obstacle) text(tags []string) string {
 	return ""
 }
 
-// clusters returns those that may have the stream, the best one first.
-func clusters(servers []Server, named string, r *Request) []string {
+// rankClusters returns the clusters that may have the stream, the best one first.
+func rankClusters(servers []Server, named string, r *Request) []string {
 	if named != "" {
 		return []string{named}
 	}
@@ -115,8 +115,8 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// choose returns servers of one cluster, nil if there are not enough, and what was in the way.
-func choose(servers []Server, cluster string, tags []string, r *Request) (chosen []string, why obstacle) {
+// chooseServers returns servers of one cluster or, if there are not enough, nil and the obstacle.
+func chooseServers(servers []Server, cluster string, tags []string, r *Request) (chosen []string, why obstacle) {
 	var fit []*Server
 	for i := range servers {
 		s := &servers[i]
@@ -156,7 +156,7 @@ func choose(servers []Server, cluster string, tags []string, r *Request) (chosen
 	return nil, why
 }
 
-// obstacle returns why a server cannot have a copy, whatever the others are.
+// obstacle returns why a server cannot have a copy, regardless of the other servers chosen.
 func (s *Server) obstacle(tags []string, r *Request) obstacle {
 	if !slices.Contains(r.Has, s.Name) {
 		if s.hasTag(noNewCopies) {
