@@ -1,13 +1,14 @@
 // Package peers is how servers that share streams talk to each other: by messages in the system
 // account.
 //
+//	$SYS._STREAMS.ALL               each server's announcement, each second
 //	$SYS._STREAMS.ALL               what each tells of itself, each second
 //	$SYS._STREAMS.USE               what accounts have stored on it
 //	$SYS._STREAMS.<server>.GROUPS   messages of their groups (jetstream/cluster)
 //	$SYS._STREAMS.<server>.CALL     one server asks another, or hands over a call of the API
-//	$SYS._STREAMS.<server>.ANSWER   and is answered
+//	$SYS._STREAMS.<server>.ANSWER   the answer to a call
 //
-// <server> is a hash of its name. Only what comes from other servers counts.
+// <server> is a hash of the server's name. Only messages from other servers are accepted.
 package peers
 
 import (
@@ -27,7 +28,7 @@ import (
 
 const (
 	prefix = "$SYS._STREAMS."
-	// All is the subject for what each server tells of itself.
+	// All is the subject for each server's announcement.
 	All = prefix + "ALL"
 	// Use is the subject for what accounts have stored on a server.
 	Use = prefix + "USE"
@@ -40,7 +41,7 @@ const (
 const (
 	// Patience is how long a server waits for an answer.
 	Patience = 3 * time.Second
-	// vainInterval is how often it looks whether an answer is still of use.
+	// vainInterval is how often it checks whether an answer is still wanted.
 	vainInterval = 20 * time.Millisecond
 	maxCalls     = 10_000
 	maxOutbox    = 64 << 10
@@ -51,14 +52,14 @@ func subjectOf(server, kind string) string { return prefix + token.ShortName(ser
 
 // Options are what a server needs to talk to others. All are required.
 type Options struct {
-	Server string // the name of this one
+	Server string // the name of this server
 	Broker *core.Broker
 	System *core.Account
-	// Answer does what another server asks. Its result is sent as JSON.
+	// Answer handles another server's call. Its result is sent as JSON.
 	Answer func(p *core.Publisher, c *Call) (any, *api.Error)
 }
 
-// Peers is the way to the other servers. Its methods may be called by any goroutine.
+// Peers exchanges messages with the other servers. Its methods may be called by any goroutine.
 type Peers struct {
 	opt     Options
 	outbox  *queue.Queue[outgoing]
@@ -67,7 +68,7 @@ type Peers struct {
 	stop    chan struct{}
 	workers group.Group
 
-	groupPublisher *core.Publisher // of whoever sends for the groups
+	groupPublisher *core.Publisher // used by SendGroups
 
 	mu      sync.Mutex // guards the fields below
 	last    uint64
@@ -95,14 +96,14 @@ func (c *Call) Read(into any) *api.Error {
 	return nil
 }
 
-// answer is what the other one says.
+// answer is the reply to a Call.
 type answer struct {
 	ID    uint64          `json:"id"`
 	Error *api.Error      `json:"error,omitempty"`
 	Body  json.RawMessage `json:"body,omitempty"`
 }
 
-// New makes the way to the other servers. What is sent leaves after Open.
+// New returns a Peers. Messages are queued until Open is called.
 func New(opt Options) *Peers {
 	return &Peers{
 		opt: opt, outbox: queue.New[outgoing](maxOutbox), inbox: make(chan *Call, maxCalls), stop: make(chan struct{}),
@@ -112,20 +113,20 @@ func New(opt Options) *Peers {
 
 // Groups takes messages of other servers' groups.
 type Groups interface {
-	// Receive takes a message and keeps it, and Work works on those that came with later.
+	// Receive queues a message and keeps the slice. Work processes those that were queued with later set.
 	Receive(message []byte, later bool) error
 	core.Worker
 }
 
-// Open begins to hear the others: all is called with what they say to All, and use with what they
-// say to Use.
+// Open subscribes to the other servers' messages: all is called with those sent to All, and use
+// with those sent to Use.
 func (p *Peers) Open(all, use func(message []byte) error, g Groups) error {
-	alone := func(take func([]byte) error) func(*core.Publisher, []byte) error {
-		return func(_ *core.Publisher, b []byte) error { return take(b) }
+	alone := func(handle func([]byte) error) func(*core.Publisher, []byte) error {
+		return func(_ *core.Publisher, b []byte) error { return handle(b) }
 	}
 	for _, x := range []struct {
 		subject string
-		take    func(*core.Publisher, []byte) error
+		handle  func(*core.Publisher, []byte) error
 	}{
 		{All, alone(all)},
 		{Use, alone(use)},
@@ -133,7 +134,7 @@ func (p *Peers) Open(all, use func(message []byte) error, g Groups) error {
 		{subjectOf(p.opt.Server, calls), alone(p.receiveCall)},
 		{subjectOf(p.opt.Server, answers), alone(p.receiveAnswer)},
 	} {
-		if err := p.listen(x.subject, x.take); err != nil {
+		if err := p.subscribe(x.subject, x.handle); err != nil {
 			return err
 		}
 	}
@@ -144,7 +145,7 @@ func (p *Peers) Open(all, use func(message []byte) error, g Groups) error {
 	return nil
 }
 
-// Close ends it. What is in the outbox is sent before.
+// Close unsubscribes, sends what is in the outbox, and stops the goroutines.
 func (p *Peers) Close() {
 	for _, sub := range p.subs {
 		p.opt.System.Unhandle(sub)
@@ -154,13 +155,13 @@ func (p *Peers) Close() {
 	p.workers.Wait()
 }
 
-// listen takes what other servers send to a subject.
-func (p *Peers) listen(subject string, take func(from *core.Publisher, payload []byte) error) error {
+// subscribe passes what other servers send to a subject to handle.
+func (p *Peers) subscribe(subject string, handle func(from *core.Publisher, payload []byte) error) error {
 	sub, err := p.opt.System.Handle(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if !m.From.IsRoute() && !m.From.IsGateway() {
 			return true
 		}
-		if err := take(from, bytes.Clone(m.Payload())); err != nil {
+		if err := handle(from, bytes.Clone(m.Payload())); err != nil {
 			p.opt.Broker.Log().Debugf("JetStream: message on %s: %v", m.Subject, err)
 		}
 		return true
@@ -171,7 +172,7 @@ func (p *Peers) listen(subject string, take func(from *core.Publisher, payload [
 	return err
 }
 
-// sendAll sends what others left in the outbox, in their order.
+// sendAll sends the messages in the outbox, in order.
 func (p *Peers) sendAll() {
 	pub := p.opt.Broker.NewPublisher(core.KindJetStream)
 	var batch []outgoing
@@ -207,8 +208,8 @@ func (p *Peers) Publish(subject string, body any) {
 // ErrNoAnswer means that another server did not answer in time.
 var ErrNoAnswer = errors.New("the other server does not answer")
 
-// Ask has another server do something, and waits for its answer, which is read into a where that
-// is not nil. It gives up when vain says so, which may be nil.
+// Ask sends a call to another server and waits for the answer, which is decoded into a unless a is
+// nil. It gives up early when vain, which may be nil, returns true.
 func (p *Peers) Ask(server, what string, q, a any, vain func() bool) error {
 	body, err := json.Marshal(q)
 	if err != nil {
@@ -259,7 +260,7 @@ func (p *Peers) AskAll(servers []string, ask func(server string) error) {
 	wg.Wait()
 }
 
-// Request has another server do something without an answer.
+// Request sends a call to another server without waiting for an answer.
 func (p *Peers) Request(server, what string, q any) error {
 	body, err := json.Marshal(q)
 	if err == nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// An account's limits hold for all servers together. So each tells the others what accounts have
-// stored on it: what has changed each second, and everything now and then, for those that have missed
-// something. A limit may be passed by what a second brings. [JC-60]
+// An account's limits apply to all servers together, so each server reports to the others what
+// accounts have stored on it: the changes each second, and everything now and then, for servers
+// that have missed a report. A limit may be exceeded by what arrives in one second. [JC-60]
 
-// useRounds is after how many rounds everything is told.
+// useRounds is the number of rounds between two full reports.
 const useRounds = 15
 
 // Stored is how many bytes an account has in memory and on disk.
@@ -30,8 +30,8 @@ func indexOf(kind api.Storage) int {
 	return 1
 }
 
-// Meter counts what an account has stored on this server: in all, which is tier 0, and in the tier of each
-// number of copies. Any goroutine may use it.
+// Meter counts what an account has stored on this server: the total in tier 0, and by number of
+// copies in the other tiers. Any goroutine may use it.
 type Meter struct {
 	tiers [api.MaxReplicas + 1][2]atomic.Int64
 }
@@ -48,7 +48,7 @@ func (m *Meter) Here(tier int) Stored {
 	return Stored{t[0].Load(), t[1].Load()}
 }
 
-// Report adds what other servers are to know of an account to the argument of Publish.
+// Report adds an account's usage to the map that is passed to Publish.
 func (m *Meter) Report(into map[string]Stored, account string, tiers bool) {
 	into[account] = m.Here(0)
 	for tier := 1; tiers && tier <= api.MaxReplicas; tier++ {
@@ -65,7 +65,7 @@ type accountTier struct {
 	tier    int
 }
 
-// useMessage is what a server tells.
+// useMessage is one server's report.
 type useMessage struct {
 	From string            `json:"from"`
 	Use  map[string]Stored `json:"use"` // by account
@@ -73,34 +73,34 @@ type useMessage struct {
 
 // StoredElsewhere is what accounts have stored on other servers.
 type StoredElsewhere struct {
-	round int
-	told  map[string]Stored // of this server; both are owned by whoever calls Tell
+	round    int
+	reported map[string]Stored // last reported by this server; both are owned by the caller of Publish
 
 	mu      sync.RWMutex                      // guards the field below
 	servers map[accountTier]map[string]Stored // by account and server
 }
 
-// Publish tells the others what accounts have stored here.
+// Publish reports to the other servers what accounts have stored here.
 func (x *StoredElsewhere) Publish(p *Peers, here map[string]Stored) {
 	m := useMessage{p.opt.Server, make(map[string]Stored)}
 	all := x.round%useRounds == 0
 	x.round++
 	for account, now := range here {
-		if was, ok := x.told[account]; all && now != (Stored{}) || now != was && (ok || now != (Stored{})) {
+		if was, ok := x.reported[account]; all && now != (Stored{}) || now != was && (ok || now != (Stored{})) {
 			m.Use[account] = now
 		}
 	}
 	if len(m.Use) == 0 {
 		return
 	}
-	if x.told == nil {
-		x.told = make(map[string]Stored)
+	if x.reported == nil {
+		x.reported = make(map[string]Stored)
 	}
-	maps.Copy(x.told, m.Use)
+	maps.Copy(x.reported, m.Use)
 	p.Publish(Use, &m)
 }
 
-// NoteUse takes what another server tells.
+// NoteUse records another server's report.
 func (x *StoredElsewhere) NoteUse(b []byte) error {
 	var m useMessage
 	if err := json.Unmarshal(b, &m); err != nil {
