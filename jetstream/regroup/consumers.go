@@ -7,24 +7,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/takeover"
 )
 
-// Beginning is what the server with the chosen copy of a stream does.
+// Beginning instructs the server with the chosen copy of a stream to begin it.
 type Beginning struct {
 	Copy *Copy `json:"copy"`
 	// Servers are to have the stream, this one first.
 	Servers []string `json:"servers"`
-	// Consumers are all that the stream has, and Deleted the names of those that the former cluster had
-	// deleted. Both are empty if the copy has the newest of all.
+	// Consumers are all consumers of the stream, and Deleted the names of those that the former cluster
+	// had deleted. Both are empty if the chosen copy's consumers are already the newest.
 	Consumers []takeover.FormerConsumer `json:"consumers,omitempty"`
 	Deleted   []string                  `json:"deleted,omitempty"`
 }
 
-// consumers are those that a server had of a stream.
+// consumers are a stream's consumers as one server had them.
 type consumers struct {
 	Known bool                      `json:"known"` // the files of the nats-server are still there
 	List  []takeover.FormerConsumer `json:"list,omitempty"`
 }
 
-// planBeginning finds out how a stream begins. newest is the server with the newest list of the former cluster.
+// planBeginning works out how a stream begins. newest is the server with the newest list of the
+// former cluster.
 func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) {
 	b := &Beginning{Copy: &c.Copy, Servers: c.servers}
 	if len(c.servers) == 1 {
@@ -61,8 +62,8 @@ func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) 
 	return b, nil
 }
 
-// compareConsumers returns the newest of each consumer, and the names of those that were deleted. It reports
-// whether the server's own are all that: of equal ones its own count.
+// compareConsumers returns the newest version of each consumer, and the names of those that were
+// deleted. same reports whether own needs no change; in a tie own wins.
 func compareConsumers(own, others []takeover.FormerConsumer, listed map[string]bool) (newest []takeover.FormerConsumer, deleted []string, same bool) {
 	for _, x := range own {
 		if listed[x.ID] {

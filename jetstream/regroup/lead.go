@@ -14,16 +14,15 @@ import (
 const (
 	// maxBegun bounds the streams that are begun in one round.
 	maxBegun = 200
-	// latecomers is how long a stream waits for the rest of its copies when enough are there: servers that
-	// start at the same time are not equally fast, and a consumer may have one copy only.
+	// latecomers is how long a stream waits for its remaining copies once enough are there: servers
+	// that start together are not equally fast, and a consumer may have only one copy.
 	latecomers = 10 * time.Second
-	// patience is how long copies may wait before the log says what they wait for, and says it again
-	// after pause.
+	// patience is how long copies may wait before the reason is logged; it is logged again after pause.
 	patience = 30 * time.Second
 	pause    = 5 * time.Minute
 )
 
-// planStreams has streams begin of which enough is there, on the server that leads the list.
+// planStreams begins the streams of which enough copies are present. It runs on the leader of the list.
 func (p *Regrouper) planStreams(st *cluster.State) {
 	if !anyWaits(st) {
 		p.noteAwaited(map[meta.Key]awaited{})
@@ -35,7 +34,7 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	}
 	offers, whole := p.askServers(st)
 	newest, missing := newestList(offers)
-	streams, now := choose(offers), make(map[meta.Key]awaited)
+	streams, now := chooseCopies(offers), make(map[meta.Key]awaited)
 	var ids []string
 	for id, c := range streams {
 		ids = append(ids, id)
@@ -66,7 +65,7 @@ func anyWaits(st *cluster.State) bool {
 	return slices.ContainsFunc(st.Present, func(m cluster.Member) bool { return m.Place.Waiting > 0 })
 }
 
-// noteAwaited notes what is not there yet, nil if that is not known here.
+// noteAwaited records the streams that are waited for, nil if this server does not know them.
 func (p *Regrouper) noteAwaited(now map[meta.Key]awaited) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +78,7 @@ func (p *Regrouper) knowsAwaited() bool {
 	return p.awaited != nil
 }
 
-// logAwaited says in the log what streams wait for, when that takes long.
+// logAwaited logs what streams wait for, when that takes long.
 func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 	if time.Since(p.since) < patience || time.Since(p.logged) < pause {
 		return
@@ -94,7 +93,7 @@ func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 // askServers asks all servers what they have from their former cluster, and reports whether all have answered.
 func (p *Regrouper) askServers(st *cluster.State) (list []offer, whole bool) {
 	var mu sync.Mutex
-	own := p.answer(&question{}).(offer)
+	own := p.answerQuestion(&question{}).(offer)
 	list, whole = []offer{own}, !own.Part
 	p.opt.Peers.AskAll(st.Others(p.opt.Server), func(server string) error {
 		var o offer
@@ -109,8 +108,8 @@ func (p *Regrouper) askServers(st *cluster.State) (list []offer, whole bool) {
 	return list, whole
 }
 
-// findListed returns which of these streams and consumers the former list of a server has. Without a server, because
-// none has a list, all count.
+// findListed returns which of these streams and consumers are in a server's former list. If server
+// is "", because none has a list, all count as listed.
 func (p *Regrouper) findListed(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &question{Listed: slices.Clone(ids)}
@@ -126,8 +125,8 @@ func (p *Regrouper) findListed(server string, ids []string) (map[string]bool, er
 	return has, nil
 }
 
-// beginStreams has the servers with the chosen copies begin their streams. list is the server with the newest
-// list of the former cluster.
+// beginStreams orders the servers with the chosen copies to begin their streams. list is the server
+// with the newest list of the former cluster.
 func (p *Regrouper) beginStreams(streams map[string]*choice, listed map[string]bool, list string) {
 	begun := 0
 	for _, c := range streams {
@@ -144,7 +143,8 @@ func (p *Regrouper) beginStreams(streams map[string]*choice, listed map[string]b
 	}
 }
 
-// setAsideDeleted has servers keep copies of streams that the former cluster had deleted.
+// setAsideDeleted orders servers to set aside their copies of streams that the former cluster had
+// deleted.
 func (p *Regrouper) setAsideDeleted(offers []offer, listed map[string]bool) {
 	for _, o := range offers {
 		for i := range o.Copies {
@@ -155,10 +155,10 @@ func (p *Regrouper) setAsideDeleted(offers []offer, listed map[string]bool) {
 	}
 }
 
-// sendOrder has a server do something, which may be this one. Nobody waits for that.
+// sendOrder sends an order to a server, which may be this one, and expects no answer.
 func (p *Regrouper) sendOrder(server string, q *question) {
 	if server == p.opt.Server {
-		p.answer(q)
+		p.answerQuestion(q)
 		return
 	}
 	if err := p.opt.Peers.Request(server, Call, q); err != nil {
@@ -166,12 +166,12 @@ func (p *Regrouper) sendOrder(server string, q *question) {
 	}
 }
 
-// askServer has a server tell something, which may be this one.
+// askServer asks a server, which may be this one, and decodes the answer.
 func (p *Regrouper) askServer(server string, q *question, into any) error {
 	if server != p.opt.Server {
 		return p.opt.Peers.Ask(server, Call, q, into, nil)
 	}
-	text, err := json.Marshal(p.answer(q))
+	text, err := json.Marshal(p.answerQuestion(q))
 	if err != nil {
 		return err
 	}

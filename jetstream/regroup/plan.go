@@ -24,9 +24,9 @@ func (c *Copy) key() meta.Key { return meta.Key{Account: c.Account, Stream: c.St
 type offer struct {
 	Server string `json:"server"`
 	Copies []Copy `json:"copies,omitempty"`
-	Part   bool   `json:"part,omitempty"` // it may have more
-	// Term and Index are those of its list of the cluster's streams, which Servers servers kept; 0
-	// if it has none.
+	Part   bool   `json:"part,omitempty"` // the server may have more copies
+	// Term and Index are the position of its list of the cluster's streams, 0 if it has none. Servers
+	// is how many servers kept that list.
 	Term    uint64 `json:"term,omitempty"`
 	Index   uint64 `json:"index,omitempty"`
 	Servers int    `json:"servers,omitempty"`
@@ -37,8 +37,8 @@ func (o *offer) compareLists(x *offer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestList returns the server with the newest list, and how many lists are missing until it is
-// sure that there is no newer one. Where no server has any, that is not asked for.
+// newestList returns the server with the newest list, and how many more lists are needed to be sure
+// that there is no newer one. If no server has a list, none is needed.
 func newestList(offers []offer) (server string, missing int) {
 	var best offer
 	lists := 0
@@ -64,11 +64,11 @@ type choice struct {
 	Copy
 	holder  string
 	servers []string // the holder first
-	missing int      // so many copies are needed before there is a choice
+	missing int      // how many more copies are needed to choose
 }
 
-// choose finds the copy of each stream that has everything.
-func choose(offers []offer) map[string]*choice {
+// chooseCopies finds the most complete copy of each stream.
+func chooseCopies(offers []offer) map[string]*choice {
 	type held struct {
 		Copy
 		*offer
@@ -82,7 +82,7 @@ func choose(offers []offer) map[string]*choice {
 	all := make(map[string]*choice)
 	for id, list := range copies {
 		slices.SortFunc(list, func(a, b held) int {
-			return cmp.Or(b.Compare(&a.Former), b.compareLists(a.offer), cmp.Compare(a.Server, b.Server)) // whose list is newer may have a newer configuration
+			return cmp.Or(b.Compare(&a.Former), b.compareLists(a.offer), cmp.Compare(a.Server, b.Server)) // the server with the newer list may have a newer configuration
 		})
 		best := &choice{Copy: list[0].Copy, holder: list[0].Server}
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {

@@ -15,7 +15,7 @@ func TestNewestLogIsChosen(t *testing.T) {
 	copyOf := func(id string, replicas int, term, index, last uint64) Copy {
 		return Copy{Account: "A", Stream: id, ID: id, Former: layout.Former{Replicas: replicas, Term: term, Index: index, Last: last}}
 	}
-	got := choose([]offer{
+	got := chooseCopies([]offer{
 		{Server: "N1", Copies: []Copy{copyOf("ORDERS", 3, 4, 90, 120), copyOf("ALONE", 3, 1, 5, 5)}},
 		{Server: "N2", Copies: []Copy{copyOf("ORDERS", 3, 5, 80, 100), copyOf("SINGLE", 1, 0, 0, 7)}},
 	})

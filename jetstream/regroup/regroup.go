@@ -21,7 +21,7 @@ import (
 
 // Options are what a server needs to put streams together with others. All are required.
 type Options struct {
-	Server string // the name of this one
+	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // of its streams
 	Log    Logger
@@ -29,11 +29,11 @@ type Options struct {
 	State   func() *cluster.State
 	Streams *meta.Directory
 	Peers   *peers.Peers
-	// Begin has a copy on this server begin its stream, which other servers are to have too.
+	// Begin begins a stream from a copy on this server.
 	Begin func(b *Beginning) error
 	// Consumers returns the consumers of a stream as this server had them in its former cluster.
 	Consumers func(account, stream string) ([]takeover.FormerConsumer, error)
-	// Attend has this server do what the list says of a stream.
+	// Attend brings this server's copy of a stream in line with the list.
 	Attend func(k meta.Key)
 	// Ready reports whether HoldBack was asked about all streams on the disk.
 	Ready func() bool
@@ -41,7 +41,7 @@ type Options struct {
 	Has func(k meta.Key, last uint64) bool
 }
 
-// Logger takes what an operator has to know.
+// Logger logs what an operator has to know.
 type Logger interface {
 	Noticef(format string, v ...any)
 	Warnf(format string, v ...any)
@@ -58,14 +58,14 @@ type Regrouper struct {
 	mu         sync.Mutex // guards the fields below
 	waiting    map[meta.Key]*Copy
 	aside      []*Copy
-	keptLogged map[string]bool // what the log has said
-	// awaited has the streams of which any server has a copy that waits, with the reason, where this
-	// server leads the list; nil before it has asked.
+	keptLogged map[string]bool // folders that logKept has logged
+	// awaited has the streams with a waiting copy on any server, and the reason. Only the leader of the
+	// list has it, once it has asked the servers; it is nil otherwise.
 	awaited map[meta.Key]awaited
 
 	// Owned by Run, on the server that leads the list.
-	since  time.Time // something waits
-	logged time.Time // what it waits for
+	since  time.Time // when copies began to wait
+	logged time.Time // when the reason was last logged
 }
 
 // awaited is a stream that is not there yet.
@@ -82,8 +82,8 @@ func New(opt Options) *Regrouper {
 	return p
 }
 
-// HoldBack takes a stream on disk that is not to be served: a copy that waits for others, or was set aside.
-// It reports whether it is one.
+// HoldBack reports whether a stream on disk must not be served, because it is a copy that waits for
+// others or was set aside, and if so keeps track of it.
 func (p *Regrouper) HoldBack(account, dir string, m *layout.PlacedMeta) bool {
 	if m.Former == nil {
 		return false
@@ -127,7 +127,7 @@ func (p *Regrouper) waitingCopies() []*Copy {
 	return slices.Collect(maps.Values(p.waiting))
 }
 
-// unlistedCopies returns those whose streams are not in the list.
+// unlistedCopies returns the waiting copies whose streams are not in the list.
 func (p *Regrouper) unlistedCopies() (list []Copy) {
 	for _, c := range p.waitingCopies() {
 		if l := p.opt.Streams.Live(c.Account, c.Stream); l == nil {
@@ -137,8 +137,8 @@ func (p *Regrouper) unlistedCopies() (list []Copy) {
 	return list
 }
 
-// WaitReason returns why a stream is not there yet, "" if nothing is known of such a one. Only the server
-// that leads the list knows.
+// WaitReason returns why a stream has not begun yet, "" if it is not known to be waiting. Only the
+// leader of the list knows.
 func (p *Regrouper) WaitReason(k meta.Key) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,15 +157,15 @@ func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	return ok && a.id != id
 }
 
-// HasWaiting reports whether a copy of a stream waits here. If it was chosen, Run has it begin the stream, also
-// when the first attempt has failed after the list had it.
+// HasWaiting reports whether a copy of a stream waits here. If it was chosen, Run begins the stream
+// from it, even if the first attempt failed after the stream was listed.
 func (p *Regrouper) HasWaiting(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting[k] != nil
 }
 
-// SetAside frees the place of the copy of a stream for which another one was chosen, if there is one.
+// SetAside moves a stream's waiting copy, if any, out of the way because another copy was chosen.
 func (p *Regrouper) SetAside(k meta.Key) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,10 +184,10 @@ func (p *Regrouper) SetAside(k meta.Key) error {
 	return nil
 }
 
-// interval is how often a server looks whether something can be done.
+// interval is how often Run checks for work.
 const interval = time.Second
 
-// Run does what there is to do until stop is closed.
+// Run reassembles streams until stop is closed.
 func (p *Regrouper) Run(stop <-chan struct{}) {
 	group.Every(interval, stop, func() {
 		st := p.opt.State()
@@ -207,7 +207,7 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 	})
 }
 
-// followList does what the list says about a copy that waits.
+// followList acts on what the list says about a waiting copy.
 func (p *Regrouper) followList(c *Copy) {
 	l := p.opt.Streams.Get(c.Account, c.Stream)
 	var err error
@@ -220,7 +220,7 @@ func (p *Regrouper) followList(c *Copy) {
 	case l.ID != c.ID || l.Group == "":
 		p.logKept(c, "another server has a stream of its name")
 	case l.Holder == p.opt.Server && l.Former != nil && c.Compare(l.Former) == 0:
-		err = p.opt.Begin(&Beginning{Copy: c, Servers: l.Members}) // which a crash has interrupted
+		err = p.opt.Begin(&Beginning{Copy: c, Servers: l.Members}) // a crash interrupted the first attempt
 	case slices.Contains(l.Members, p.opt.Server):
 		p.opt.Attend(c.key())
 		p.mu.Lock()
@@ -246,7 +246,7 @@ func (p *Regrouper) logKept(c *Copy, why string) {
 	}
 }
 
-// removeReplaced removes copies that were set aside when this server has all of it in its new one.
+// removeReplaced removes copies that were set aside, once this server's new copy has all their messages.
 func (p *Regrouper) removeReplaced() {
 	p.mu.Lock()
 	list := slices.Clone(p.aside)
@@ -281,31 +281,31 @@ func (p *Regrouper) removeCopy(c *Copy) error {
 	return layout.Clear(p.opt.FS, c.Dir, layout.DeletedFile)
 }
 
-// What one server asks of another.
+// question is what one server asks of another.
 type question struct {
 	// Listed asks which of these streams and consumers the server's former list has.
 	Listed []string `json:"listed,omitempty"`
-	// Consumers asks for those that the copy of a stream had.
+	// Consumers asks for the consumers that the copy of a stream had.
 	Consumers *Copy `json:"consumers,omitempty"`
-	// Begin has a copy begin its stream.
+	// Begin orders a copy to begin its stream.
 	Begin *Beginning `json:"begin,omitempty"`
 	// Gone sets a copy aside: the former cluster had deleted its stream.
 	Gone *Copy `json:"gone,omitempty"`
 }
 
-// Call is what the questions of this package are called among servers.
+// Call names this package's calls between servers.
 const Call = "regroup"
 
-// Answer does what another server asks. Without a question it tells what this one has.
+// Answer handles another server's call. An empty question is answered with this server's offer.
 func (p *Regrouper) Answer(c *peers.Call) (any, *api.Error) {
 	var q question
 	if err := c.Read(&q); err != nil {
 		return nil, err
 	}
-	return p.answer(&q), nil
+	return p.answerQuestion(&q), nil
 }
 
-func (p *Regrouper) answer(q *question) any {
+func (p *Regrouper) answerQuestion(q *question) any {
 	switch {
 	case q.Listed != nil:
 		return slices.DeleteFunc(q.Listed, func(id string) bool {
