@@ -14,21 +14,21 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// originCall is the call of the API that an origin's answer is waited for, if any.
+// originCall is the API call to the origin that awaits its answer, if any.
 type originCall struct {
 	id  string
 	sub *core.Subscription
 }
 
-// Begin asks the origin for a consumer that goes on where the copy ends, or has the
-// one that was made for it begin again.
+// Begin asks the origin for a consumer that starts where the copy ends, or resets the consumer that
+// the configuration names.
 func (o *Origin) Begin() {
 	if !o.durable {
-		o.listen("")
+		o.subscribeTo("")
 	}
 	o.alive = false
 	if o.source.Consumer != nil {
-		o.reset(0)
+		o.resetConsumer(0)
 		return
 	}
 	if o.deliver == "" {
@@ -42,7 +42,7 @@ func (o *Origin) Begin() {
 	o.callOrigin("CONSUMER.CREATE."+o.source.Name, body)
 }
 
-// newDeliver makes a subject for what the consumer sends.
+// newDeliver returns a new deliver subject for the consumer.
 func (o *Origin) newDeliver() string {
 	prefix := "$JS.S"
 	if o.mirror {
@@ -54,7 +54,7 @@ func (o *Origin) newDeliver() string {
 	return prefix + "." + nuid.Next()
 }
 
-// consumerConfig returns that of the consumer by which the origin is read.
+// consumerConfig returns the configuration of the consumer that reads the origin.
 func (o *Origin) consumerConfig() api.ConsumerConfig {
 	c := api.ConsumerConfig{
 		DeliverSubject: o.deliver, AckPolicy: api.AckNone, MaxDeliver: 1, DeliverPolicy: api.DeliverAll, ReplayPolicy: api.ReplayInstant,
@@ -84,7 +84,7 @@ func (o *Origin) consumerConfig() api.ConsumerConfig {
 	return c
 }
 
-// metadata returns metadata that shows people at the origin whose consumer it is.
+// metadata returns the metadata that shows operators of the origin whose consumer this is.
 func (o *Origin) metadata() map[string]string {
 	prefix := "_nats.src."
 	if o.mirror {
@@ -97,9 +97,9 @@ func (o *Origin) metadata() map[string]string {
 	return m
 }
 
-// reset has a durable consumer begin again, behind what it knows to be stored here,
-// or at a sequence.
-func (o *Origin) reset(seq uint64) {
+// resetConsumer restarts a durable consumer at seq or, if seq is 0, after what it knows to be
+// stored here.
+func (o *Origin) resetConsumer(seq uint64) {
 	var body []byte
 	if o.exact = seq > 0; o.exact {
 		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // a number has a JSON form
@@ -107,8 +107,8 @@ func (o *Origin) reset(seq uint64) {
 	o.callOrigin("CONSUMER.RESET."+o.source.Name+"."+o.consumer, body)
 }
 
-// callOrigin calls the API of the origin, when all that was copied is durable: an origin
-// takes what it is asked for as an acknowledgement of what comes before.
+// callOrigin calls the origin's API once everything copied is durable: the origin treats the
+// requested position as an acknowledgement of all earlier messages.
 func (o *Origin) callOrigin(call string, body []byte) {
 	o.endCall()
 	o.pending, o.lastConsumerSeq, o.done = o.lag(), 0, store.SeqPair{}
@@ -118,7 +118,7 @@ func (o *Origin) callOrigin(call string, body []byte) {
 	reply := "$JSC.R." + id // servers take no answers below $JS. but their own
 	sub, err := o.handleWith(reply, id, true)
 	if err != nil {
-		o.retry()
+		o.retryLater()
 		return
 	}
 	o.call = originCall{id, sub}
@@ -128,7 +128,7 @@ func (o *Origin) callOrigin(call string, body []byte) {
 		if err != nil || o.call.id != id {
 			return
 		}
-		if o.send(call, []byte(reply), body) {
+		if o.sendCall(call, []byte(reply), body) {
 			o.mayExist = true // until the answer says that it is not
 			return
 		}
@@ -140,14 +140,14 @@ func (o *Origin) callOrigin(call string, body []byte) {
 	})
 }
 
-// isResetCall reports whether a call has the origin's consumer begin again. Another account
-// may export only the call that makes one, which does the same.
+// isResetCall reports whether a call resets the origin's consumer. Another account may export only
+// the call that creates one, which has the same effect.
 func (o *Origin) isResetCall(call string) bool {
 	return o.source.Consumer == nil && strings.HasPrefix(call, "CONSUMER.RESET.")
 }
 
-// send publishes a call of the origin's API and reports whether anybody takes it.
-func (o *Origin) send(call string, reply, body []byte) bool {
+// sendCall publishes a call of the origin's API and reports whether anybody receives it.
+func (o *Origin) sendCall(call string, reply, body []byte) bool {
 	to := apiSubject(o.env.Account, apiPrefix(o.source), call)
 	var header []byte
 	if !o.plain {
@@ -160,7 +160,7 @@ func (o *Origin) send(call string, reply, body []byte) bool {
 	return o.stream.SendNow(to, reply, nil, header, body)
 }
 
-// endCall waits for no answer any more.
+// endCall stops waiting for an answer.
 func (o *Origin) endCall() {
 	if o.call.sub != nil {
 		o.env.Account.Unhandle(o.call.sub)
@@ -168,8 +168,8 @@ func (o *Origin) endCall() {
 	o.call = originCall{}
 }
 
-// listen takes the messages of a subject and no others, none with "".
-func (o *Origin) listen(deliver string) {
+// subscribeTo replaces the subscription for the consumer's messages, or ends it if deliver is "".
+func (o *Origin) subscribeTo(deliver string) {
 	if o.messages != nil && deliver == o.deliver {
 		return
 	}
@@ -190,7 +190,7 @@ func (o *Origin) listen(deliver string) {
 	o.messages = sub
 }
 
-// handleWith has what comes on a subject handled by the stream's goroutine.
+// handleWith subscribes to a subject and passes its messages to the stream's goroutine.
 func (o *Origin) handleWith(subj, id string, answer bool) (*core.Subscription, error) {
 	return o.env.Account.HandleImporting(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		shown := m.Subject
@@ -220,8 +220,8 @@ func (o *Origin) checkAlive() {
 	o.Begin()
 }
 
-// retry tries once more, later each time.
-func (o *Origin) retry() {
+// retryLater schedules another attempt, with a growing delay.
+func (o *Origin) retryLater() {
 	o.endCall()
 	o.alive = false
 	o.env.Clock.Set(&o.again, o.env.Clock.Now()+int64(o.wait))
@@ -247,7 +247,7 @@ type originAnswer struct {
 	Origin *api.OriginInfo `json:"origin"`
 }
 
-// handleAnswer takes the answer to the call.
+// handleAnswer handles the origin's answer to the call.
 func (o *Origin) handleAnswer(header, body []byte) {
 	var r originAnswer
 	if err := json.Unmarshal(body, &r); err != nil {
@@ -282,12 +282,13 @@ func (o *Origin) handleAnswer(header, body []byte) {
 	if c := o.source.Consumer; c != nil && c.DeliverSubject != "" {
 		r.Config.DeliverSubject = c.DeliverSubject
 	}
-	o.listen(r.Config.DeliverSubject)
+	o.subscribeTo(r.Config.DeliverSubject)
 	o.lookForPurged(r.NumPending)
 	o.updateDirectGets()
 }
 
-// findMismatch returns why what has answered can not be copied on, nil if it can.
+// findMismatch returns why copying cannot continue with the consumer or stream that answered, nil if it
+// can.
 func (o *Origin) findMismatch(identity string, r *originAnswer) *api.Error {
 	if o.source.Consumer != nil && r.Config.AckPolicy != api.AckFlowControl {
 		if o.mirror {
@@ -301,8 +302,8 @@ func (o *Origin) findMismatch(identity string, r *originAnswer) *api.Error {
 	return nil
 }
 
-// isOtherStream reports whether the origin is a stream that was made under its name since.
-// With one that has come as far, a restored one, a mirror can go on.
+// isOtherStream reports whether the origin has been recreated under the same name. A mirror can
+// continue with one that has reached the same sequence, such as a restored stream.
 func (o *Origin) isOtherStream(identity string, is *api.OriginInfo) bool {
 	behind := is != nil && is.LastSeq < o.seq
 	if identity == "" || o.identity == "" {
@@ -311,11 +312,11 @@ func (o *Origin) isOtherStream(identity string, is *api.OriginInfo) bool {
 	return identity != o.identity && (behind || !o.mirror)
 }
 
-// handleRefusal takes an error for an answer.
+// handleRefusal handles an error answer.
 func (o *Origin) handleRefusal(err *api.Error) {
 	switch {
 	case errors.Is(err, api.ErrConsumerInvalidReset) && o.exact:
-		o.reset(0) // it may not be told where, and is taken at its word
+		o.resetConsumer(0) // the consumer refuses a start sequence, so trust its own position
 		o.exact = true
 		return
 	case errors.Is(err, api.ErrConsumerStreamIdentityMismatch):
@@ -328,10 +329,10 @@ func (o *Origin) handleRefusal(err *api.Error) {
 		o.plain = !o.plain // the server is an older one
 	}
 	o.err = err
-	o.retry()
+	o.retryLater()
 }
 
-// beginAnew has a source copy the new stream from its begin.
+// beginAnew makes a source copy the new stream from its beginning.
 func (o *Origin) beginAnew() {
 	o.env.Log.Noticef("JetStream stream '%s > %s' copies a new stream %q from its beginning", o.env.Account.Name(), o.env.Stream, o.source.Name)
 	o.stream.RequireCommit()
@@ -344,7 +345,7 @@ func (o *Origin) beginAnew() {
 	o.Begin()
 }
 
-// beginAt has an empty mirror begin behind a sequence of the origin. [J-92]
+// beginAt starts an empty mirror after a sequence of the origin. [J-92]
 func (o *Origin) beginAt(from uint64) {
 	o.stream.Skip(from)
 	o.seq = from

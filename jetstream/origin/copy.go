@@ -23,7 +23,7 @@ type incoming struct {
 	subject, header, payload []byte
 }
 
-// Handle takes what came from the origin.
+// Handle handles a message from the origin.
 func (o *Origin) Handle(it *Message) {
 	switch {
 	case it.Answer && it.Attempt == o.call.id:
@@ -40,14 +40,14 @@ func (o *Origin) Handle(it *Message) {
 	}
 }
 
-// handleStatus takes a heartbeat or a flow control request.
+// handleStatus handles a heartbeat or a flow control request.
 func (o *Origin) handleStatus(it *Message) {
 	if len(it.Reply) > 0 {
-		o.confirm(it.Reply)
+		o.answerFlowControl(it.Reply)
 		return
 	}
 	if v := protocol.HeaderValue(it.Header, "Nats-Consumer-Stalled"); len(v) > 0 {
-		o.confirm(v)
+		o.answerFlowControl(v)
 	}
 	last, err := strconv.ParseUint(string(protocol.HeaderValue(it.Header, "Nats-Last-Consumer")), 10, 64)
 	if err == nil && (!o.fresh && last != o.lastConsumerSeq || o.fresh && last != 0) {
@@ -56,18 +56,18 @@ func (o *Origin) handleStatus(it *Message) {
 	}
 	// nats-server 2.9 may never go on with a consumer whose receiver was away for a moment:
 	// it sends heartbeats and no messages.
-	if !o.durable && !o.waiting.any() && o.env.Clock.Now()-o.activeAt > int64(originStall) {
+	if !o.durable && !o.waiting.hasMessages() && o.env.Clock.Now()-o.activeAt > int64(originStall) {
 		o.Begin()
 	}
 }
 
-// confirm answers a flow control request, or a heartbeat that misses such an
-// answer, when all that came before is durable here. Not before there is room for
-// it: the origin sends no more than fits into its window until then.
-func (o *Origin) confirm(reply []byte) {
+// answerFlowControl answers a flow control request, or a heartbeat that reports one as unanswered,
+// once all earlier messages are durable here. While the stream has no room the answer waits, so the
+// origin sends no more than its window.
+func (o *Origin) answerFlowControl(reply []byte) {
 	reply = bytes.Clone(reply)
 	switch {
-	case o.waiting.any():
+	case o.waiting.hasMessages():
 		o.waiting.confirm = reply
 		return
 	case !o.durable:
@@ -78,7 +78,7 @@ func (o *Origin) confirm(reply []byte) {
 		})
 		return
 	case o.fresh:
-		return // it is about what came before it began again
+		return // the request is from before the reset
 	}
 	header := fmt.Appendf(nil, "%s\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n\r\n", api.HeaderVersion, o.done.Consumer, o.done.Stream)
 	o.stream.RequireCommit()
@@ -89,17 +89,17 @@ func (o *Origin) confirm(reply []byte) {
 	})
 }
 
-// requestMissing has what is missing sent again.
+// requestMissing asks the origin to send the missing messages again.
 func (o *Origin) requestMissing() {
 	switch {
 	case !o.durable:
 		o.Begin()
-	case !o.fresh || o.env.Clock.Now()-o.askedAt > int64(originSilence): // else it was asked, and this was on its way
-		o.reset(0)
+	case !o.fresh || o.env.Clock.Now()-o.askedAt > int64(originSilence): // otherwise a reset is pending, and this was sent before it
+		o.resetConsumer(0)
 	}
 }
 
-// handleMessage takes one message.
+// handleMessage handles one delivered message.
 func (o *Origin) handleMessage(it *Message) {
 	t, at, pending, ok := parseDelivery(it.Reply)
 	if !ok {
@@ -113,15 +113,14 @@ func (o *Origin) handleMessage(it *Message) {
 		o.requestMissing()
 		return
 	case o.durable && !o.exact && o.seq > 0 && t.Stream > o.seq+1:
-		// The messages between may be deleted, or somebody has reset the consumer to go
-		// on behind them.
-		o.reset(o.seq + 1)
+		// The messages in between may be deleted, or somebody may have reset the consumer past them.
+		o.resetConsumer(o.seq + 1)
 		return
-	default: // the consumer has begun again, whoever wanted that
+	default: // the consumer was reset, by this stream or by somebody else
 		o.fresh, o.exact = false, false
 	}
 	o.lastConsumerSeq, o.pending = t.Consumer, pending
-	if o.waiting.any() || !o.store(&m) {
+	if o.waiting.hasMessages() || !o.storeMessage(&m) {
 		o.waiting.push(&m)
 	}
 }
@@ -141,10 +140,10 @@ func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64
 	return t, at, pending, err == nil
 }
 
-// store stores the copy of a message, if there is to be one. It returns false when
-// there is no room for it now.
-func (o *Origin) store(m *incoming) bool {
-	if m.stream > o.seq && !o.copy(m) {
+// storeMessage stores the copy of a message, if one is wanted. It returns false when there is no
+// room for it now.
+func (o *Origin) storeMessage(m *incoming) bool {
+	if m.stream > o.seq && !o.copyMessage(m) {
 		return false
 	}
 	o.done = store.SeqPair{Consumer: m.consumer, Stream: m.stream}
@@ -153,7 +152,7 @@ func (o *Origin) store(m *incoming) bool {
 	return true
 }
 
-func (o *Origin) copy(m *incoming) bool {
+func (o *Origin) copyMessage(m *incoming) bool {
 	subj, wanted := o.mapSubject(m.subject)
 	switch {
 	case !wanted:
@@ -207,8 +206,8 @@ func (o *Origin) notePosition(seq uint64) {
 // notSourced are the headers of a message that its copy does not have.
 var notSourced = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:")}
 
-// keepTrace returns a copy's header block: where a trace goes is believed only from
-// streams of the same account.
+// keepTrace returns a copy's header block. A trace destination is trusted only from streams of the
+// same account.
 func (o *Origin) keepTrace(header []byte) []byte {
 	if o.source.External == nil {
 		return header
@@ -216,7 +215,7 @@ func (o *Origin) keepTrace(header []byte) []byte {
 	return lifecycle.StripHeader(header)
 }
 
-// sourceHeader returns the header with where the copy is from.
+// sourceHeader returns the copy's header block, with the header that names its source.
 //
 //	Nats-Stream-Source: <stream> <seq> <filter> <dest> <original subject> <origin>
 func (o *Origin) sourceHeader(m *incoming) []byte {
@@ -252,9 +251,9 @@ func (o *Origin) originHash() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:6])
 }
 
-// updateDirectGets has a mirror answer direct gets for its origin when it is close enough, and
-// has all that was there before it: what has long been stored is not said to be
-// missing. One that leaves out or renames some of it never does. [J-94]
+// updateDirectGets lets a mirror answer direct gets for its origin once it is close enough and has
+// all messages that existed before it began, so that it never reports an old message as missing. A
+// mirror that filters or transforms subjects never answers. [J-94]
 func (o *Origin) updateDirectGets() {
 	if o.source.FilterSubject != "" || len(o.source.SubjectTransforms) > 0 {
 		return

@@ -16,13 +16,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Origin is a stream that this one copies from, as its mirror or as one of its
-// sources. It reads by a consumer of the other stream, over the API like anybody,
-// so that the other may be in another account or domain. [jetstream-api.md 9]
+// Origin is a stream that this one copies from, as its mirror or as one of its sources. It reads
+// through a consumer of the other stream, using the API like any client, so that stream may be in
+// another account or domain. [jetstream-api.md 9]
 //
-// An origin that lets go of what is acknowledged has a durable consumer for each
-// copy. What is stored here is acknowledged there, by the answers of flow control,
-// and nothing else: so each message is in one of the two. [J-106] [ADR-60]
+// An origin that removes acknowledged messages has a durable consumer for each copy. The answers to
+// flow control acknowledge what is stored here and nothing else, so each message is always in at
+// least one of the two streams. [J-106] [ADR-60]
 //
 // It belongs to the stream's goroutine.
 type Origin struct {
@@ -43,21 +43,21 @@ type Origin struct {
 	// The conversation.
 	call            originCall
 	messages        *core.Subscription
-	feed            string // tells what messages brings from what an older one did
+	feed            string // distinguishes the current subscription's messages from an older one's
 	deliver         string // their subject
 	durable         bool   // the consumer waits for acknowledgements
-	mayExist        bool   // there may be such a consumer, of an earlier attempt too
+	mayExist        bool   // such a consumer may exist, possibly from an earlier attempt
 	fresh           bool   // the consumer begins again: the next message is its first
-	exact           bool   // and was told where
-	unheard         bool   // nobody has taken the call to begin again
-	askedAt         int64  // when it was, Unix nanoseconds
+	exact           bool   // and was given a start sequence
+	unheard         bool   // nobody received the reset call
+	askedAt         int64  // when the last call was made, Unix nanoseconds
 	activeAt        int64  // when it last sent more than a heartbeat, or was asked
 	lastConsumerSeq uint64 // the consumer sequence of the last message that came
 	done            store.SeqPair
-	again           clock.Timer // the next attempt, or the look whether it is alive
+	again           clock.Timer // the next attempt, or the next checkAlive
 	wait            time.Duration
 	alive           bool
-	plain           bool // the origin's server does not know what is asked of newer ones
+	plain           bool // the origin's server is too old for the newer consumer options
 
 	waiting originQueue // what the stream has no room for
 	absence absence
@@ -120,7 +120,7 @@ func New(s Stream, env *Env, src *api.StreamSource, mirror bool, lastTime int64)
 	}
 	o.mayExist = o.identity != "" // it was there before
 	if src.Consumer == nil {
-		env.Readers.add(o.reader(), !env.InMemory)
+		env.Readers.addUser(o.reader(), !env.InMemory)
 	}
 	return o, nil
 }
@@ -130,16 +130,16 @@ func (o *Origin) reader() *reader {
 	return &reader{API: apiPrefix(o.source), Stream: o.source.Name, Name: o.consumer, Metadata: o.metadata()}
 }
 
-// Remember has the origin's consumer deleted when no copy reads by it, also if this server
-// has been restarted by then.
+// Remember records that the origin's consumer is to be deleted when no copy uses it, even after a
+// restart of this server.
 func (o *Origin) Remember() {
 	if o.mayExist && o.source.Consumer == nil {
-		o.env.Readers.remember(o.reader())
+		o.env.Readers.scheduleDeletion(o.reader())
 	}
 }
 
-// openCursor finds out how far the copy is and what it is a copy of, which the
-// name of its cursor says.
+// openCursor reads the copy's position from its cursor, and the origin's identity from the cursor's
+// name.
 func (o *Origin) openCursor() (err error) {
 	name := o.cursorName("")
 	for _, known := range o.env.Messages.Consumers() {
@@ -158,7 +158,7 @@ func (o *Origin) openCursor() (err error) {
 	return nil
 }
 
-// cursorName returns that of the cursor for the stream of an identity.
+// cursorName returns the name of the cursor for the stream with an identity.
 func (o *Origin) cursorName(identity string) string {
 	name := cursorPrefix + o.key()
 	if o.mirror {
@@ -170,7 +170,7 @@ func (o *Origin) cursorName(identity string) string {
 	return name + " " + identity
 }
 
-// rememberIdentity notes which stream is copied, for the time after a restart too.
+// rememberIdentity records durably which stream is copied.
 func (o *Origin) rememberIdentity(identity string) {
 	if identity == "" || identity == o.identity {
 		return
@@ -195,7 +195,7 @@ func (o *Origin) rememberIdentity(identity string) {
 	}
 }
 
-// key names a source for good, whatever its place in the configuration.
+// key returns a stable name for a source, independent of its position in the configuration.
 func (o *Origin) key() string {
 	h := fnv.New64a()
 	text, err := json.Marshal([]any{o.source.Name, o.source.FilterSubject, o.source.SubjectTransforms, o.source.External})
@@ -208,9 +208,9 @@ func (o *Origin) key() string {
 	return o.source.Name + " " + strconv.FormatUint(h.Sum64(), 36)
 }
 
-// Rewind takes the copy back to what the store has, after a commit that was undone.
-// Messages that are missing now are requested again. Until then nothing is confirmed, and no
-// answer to an earlier request has the origin go on behind them.
+// Rewind takes the copy back to what the store has, after a commit was undone. The messages that
+// are now missing are requested again. Until then nothing is confirmed, and no answer to an earlier
+// request can make the origin skip them.
 func (o *Origin) Rewind() {
 	had := o.seq
 	o.seq = o.stream.LastSeq()
@@ -218,33 +218,33 @@ func (o *Origin) Rewind() {
 		o.seq = o.cursor.State().Delivered.Stream
 	}
 	o.endCall()
-	o.listen("")
+	o.subscribeTo("")
 	o.pending, o.lastConsumerSeq, o.done = o.lag()+had-min(o.seq, had), 0, store.SeqPair{}
 	o.fresh, o.alive = true, false
 	o.env.Clock.Set(&o.again, o.env.Clock.Now()+int64(originRetry))
 }
 
-// Stop ends the copying for good: nobody at the origin waits for it any more.
+// Stop ends the copying for good, so that the origin no longer keeps messages for it.
 func (o *Origin) Stop() {
 	o.Remember()
-	if o.source.Consumer == nil && o.env.Readers.leave(o.reader()) && o.durable {
-		o.send("CONSUMER.DELETE."+o.source.Name+"."+o.consumer, nil, nil) // which may arrive
+	if o.source.Consumer == nil && o.env.Readers.removeUser(o.reader()) && o.durable {
+		o.sendCall("CONSUMER.DELETE."+o.source.Name+"."+o.consumer, nil, nil) // best effort
 	}
-	o.end()
+	o.endCopying()
 }
 
-// Leave ends the copying here: somebody else goes on with it, by the same consumer.
+// Leave ends the copying here; somebody else continues it with the same consumer.
 func (o *Origin) Leave() {
 	if o.source.Consumer == nil {
-		o.env.Readers.leave(o.reader())
+		o.env.Readers.removeUser(o.reader())
 	}
-	o.end()
+	o.endCopying()
 }
 
-func (o *Origin) end() {
+func (o *Origin) endCopying() {
 	o.endCall()
 	o.endAbsence()
-	o.listen("")
+	o.subscribeTo("")
 	for _, sub := range o.direct {
 		o.env.Account.Unhandle(sub)
 	}

@@ -14,17 +14,17 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A marker that purges a subject may expire in the origin before a copy that was away has
-// seen it. Nothing tells of it then but a sequence that is missing, and what it has purged
-// stays here. So a copy that obeys markers asks, when it is back, which subjects the origin
-// still has, and the log names what is only here. [J-94] [J-97]
+// A marker that purges a subject may expire in the origin before a copy that was away has seen it.
+// Its only trace is then a missing sequence, and the purged messages stay here. So a copy that
+// obeys markers asks on its return which subjects the origin still has, and logs those that exist
+// only here. [J-94] [J-97]
 //
 // It purges nothing by itself: the origin may as well have lost its disk, and then this is
 // the last copy.
 
-// absence is what has to be found out after a copy was away.
+// absence is the state of that check.
 type absence struct {
-	call    originCall // its answer is waited for
+	call    originCall // awaits its answer
 	seq     uint64     // what the copy had then
 	pending uint64     // messages behind it that the origin had
 }
@@ -83,7 +83,7 @@ func (o *Origin) askForSubjects(filter string) {
 		return // never: the subject is valid
 	}
 	o.absence.call = originCall{id, sub}
-	o.send("STREAM.INFO."+o.source.Name, []byte("$JSC.R."+id), body)
+	o.sendCall("STREAM.INFO."+o.source.Name, []byte("$JSC.R."+id), body)
 }
 
 func (o *Origin) endAbsence() {
@@ -93,7 +93,7 @@ func (o *Origin) endAbsence() {
 	o.absence.call = originCall{}
 }
 
-// compareSubjects takes the answer.
+// compareSubjects handles the answer to askForSubjects.
 func (o *Origin) compareSubjects(body []byte) {
 	var is originStream
 	if err := json.Unmarshal(body, &is); err != nil {

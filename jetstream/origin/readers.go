@@ -15,12 +15,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Readers deletes durable consumers at origins that no copy of an account reads by any
-// more. An origin keeps messages for such a consumer, so it has to go with its copy, also
-// when the origin cannot be reached just then: what is still to be deleted is in a file.
+// Readers deletes durable consumers at origins that no copy of an account uses any more. An origin
+// keeps messages for such a consumer, so it must be deleted with its copy, even if the origin
+// cannot be reached just then: pending deletions are kept in a file.
 //
-// A stream in memory ends with its server, which may end without a word. So its consumers
-// are in the file from the beginning.
+// A memory stream ends with its server, which may stop without warning. So its consumers are in the
+// file from the beginning.
 type Readers struct {
 	// Immutable after construction.
 	account *core.Account
@@ -29,13 +29,13 @@ type Readers struct {
 
 	mu      sync.Mutex // guards the fields below
 	loaded  bool
-	begun   bool           // all copies that there are have said by what they read
-	copies  map[string]int // that read by a consumer, by its key
-	list    []*reader      // what the file has: to be deleted if no copy reads by it
+	begun   bool           // all existing copies have registered their consumers
+	copies  map[string]int // how many use each consumer, by its key
+	list    []*reader      // the file's contents: to be deleted if no copy uses them
 	publish *core.Publisher
 }
 
-// ReadersFile keeps a text over restarts. Load returns none if there is none.
+// ReadersFile keeps a text across restarts. Load returns an empty one if nothing was saved.
 type ReadersFile interface {
 	Load() ([]byte, error)
 	Save(text []byte) error
@@ -46,14 +46,14 @@ type reader struct {
 	API      string            `json:"api"` // begins the subjects of calls to the origin
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
-	Metadata map[string]string `json:"metadata"` // tells it from what others have made
+	Metadata map[string]string `json:"metadata"` // distinguishes it from consumers that others have made
 
 	next   time.Time // to ask
 	wait   time.Duration
 	sub    *core.Subscription // to the answer of the last call, nil for none
 	answer chan *readerAnswer
-	bound  int  // how often somebody else was found to read by it
-	told   bool // the log says that it is still to be deleted
+	bound  int  // how often somebody else was found to use it
+	logged bool // the log says that it is still to be deleted
 }
 
 // readerAnswer is what is read of the answers to CONSUMER.INFO and CONSUMER.DELETE.
@@ -105,8 +105,9 @@ func (r *Readers) saveLocked() {
 	}
 }
 
-// add notes that a copy reads by a consumer. A copy that is on disk is found there again.
-func (r *Readers) add(e *reader, onDisk bool) {
+// addUser records that a copy uses a consumer. A copy on disk is found again after a restart, so
+// its consumer is taken out of the file.
+func (r *Readers) addUser(e *reader, onDisk bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.loadLocked()
@@ -117,8 +118,8 @@ func (r *Readers) add(e *reader, onDisk bool) {
 	}
 }
 
-// remember has a consumer deleted when no copy reads by it.
-func (r *Readers) remember(e *reader) {
+// scheduleDeletion records that a consumer is to be deleted when no copy uses it.
+func (r *Readers) scheduleDeletion(e *reader) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.loadLocked()
@@ -134,8 +135,8 @@ func (r *Readers) remember(e *reader) {
 	r.saveLocked()
 }
 
-// leave notes that a copy reads by a consumer no more, and reports whether no other does.
-func (r *Readers) leave(e *reader) bool {
+// removeUser records that a copy no longer uses a consumer, and reports whether it was the last.
+func (r *Readers) removeUser(e *reader) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := e.key()
@@ -170,8 +171,8 @@ func (r *Readers) Begin() {
 	r.begun = true
 }
 
-// DeleteUnused asks origins to delete the consumers that no copy reads by, as far as they
-// can be reached. It is called every second or so.
+// DeleteUnused asks the origins that can be reached to delete the consumers that no copy uses. It
+// is called about once a second.
 func (r *Readers) DeleteUnused() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -187,7 +188,7 @@ func (r *Readers) DeleteUnused() {
 		}
 		select {
 		case a := <-e.answer:
-			r.takeLocked(i, a)
+			r.handleAnswerLocked(i, a)
 		default:
 			r.checkReader(e)
 		}
@@ -195,26 +196,26 @@ func (r *Readers) DeleteUnused() {
 	r.publish.EndBatch()
 }
 
-// takeLocked does what the answer about a consumer asks for.
-func (r *Readers) takeLocked(i int, a *readerAnswer) {
+// handleAnswerLocked acts on the answer about a consumer.
+func (r *Readers) handleAnswerLocked(i int, a *readerAnswer) {
 	e := r.list[i]
 	r.endCall(e)
 	missing := a.Error != nil && (errors.Is(a.Error, api.ErrConsumerNotFound) || errors.Is(a.Error, api.ErrStreamNotFound))
 	switch {
 	case a.Success, missing:
-		if e.told {
+		if e.logged {
 			r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is deleted", r.account.Name(), e.Name, e.Stream, e.API)
 		}
 		r.removeLocked(i)
 	case a.Error != nil:
 	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
 		r.giveUpLocked(i, "somebody else has made it")
-	case a.PushBound: // perhaps only the copy that is gone, which has not got around yet
+	case a.PushBound: // perhaps just the deleted copy's interest, whose end has not propagated yet
 		if e.bound++; e.bound >= maxBound {
 			r.giveUpLocked(i, "somebody else reads by it")
 		}
 	default:
-		r.call(e, "DELETE")
+		r.sendCall(e, "DELETE")
 	}
 }
 
@@ -225,23 +226,23 @@ func commonEntries(m, other map[string]string) map[string]string {
 	return m
 }
 
-// checkReader looks whether a consumer is still there, and still what it was, when it is time to.
+// checkReader asks, when it is due, whether a consumer still exists and is still the same.
 func (r *Readers) checkReader(e *reader) {
 	now := time.Now()
 	if now.Before(e.next) {
 		return
 	}
-	if e.wait > originRetry && !e.told {
-		e.told = true
+	if e.wait > originRetry && !e.logged {
+		e.logged = true
 		r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is not needed any more and will be deleted when it can be reached", r.account.Name(), e.Name, e.Stream, e.API)
 	}
 	e.wait = min(max(2*e.wait, originRetry), originPatient)
 	e.next = now.Add(e.wait)
-	r.call(e, "INFO")
+	r.sendCall(e, "INFO")
 }
 
-// call sends a call about a consumer. The answer is there at the next look, if there is one.
-func (r *Readers) call(e *reader, what string) {
+// sendCall sends a call about a consumer. The next DeleteUnused picks up the answer, if any.
+func (r *Readers) sendCall(e *reader, what string) {
 	r.endCall(e)
 	reply := "$JSC.R." + nuid.Next()
 	answer := make(chan *readerAnswer, 1)
@@ -273,7 +274,7 @@ func (r *Readers) endCall(e *reader) {
 	e.sub, e.answer = nil, nil
 }
 
-// apiPrefix begins the subjects of calls to a source's server.
+// apiPrefix returns the subject prefix for calls to a source's server.
 func apiPrefix(src *api.StreamSource) string {
 	if x := src.External; x != nil && x.APIPrefix != "" {
 		return x.APIPrefix

@@ -21,23 +21,22 @@ type Stream interface {
 	// for it now.
 	StoreMirrored(m store.Record) bool
 	StoreSourced(from Copied, subj, header, payload []byte) bool
-	// Skip has an empty stream go on behind a sequence.
+	// Skip makes an empty stream continue after a sequence.
 	Skip(seq uint64)
 
 	// Propose changes the state that remembers how far the copy is; RemoveState removes
 	// it.
 	Propose(state store.Consumer, ch consumer.Change) (count uint64)
 	RemoveState(name string)
-	// RequireCommit has all changes of this turn committed at its end.
+	// RequireCommit makes this turn commit all its changes at its end.
 	RequireCommit()
-	// AfterTurn has a function called at the end of this turn, with the result of the
-	// commit if there was one.
+	// AfterTurn calls fn at the end of this turn, with the result of the commit if there was one.
 	AfterTurn(fn func(err error))
 
 	// SendNow publishes a message and reports whether anybody gets it.
 	SendNow(to, reply, shown, header, payload []byte) bool
-	// ReceiveFrom takes a message from the origin: its Handle gets it in the stream's next
-	// turn. shown is the message's subject.
+	// ReceiveFrom queues a message from the origin for o.Handle, in the stream's next turn. shown is
+	// the message's subject.
 	ReceiveFrom(o *Origin, attempt string, answer bool, shown []byte, m *core.Msg) bool
 	// AnswerFor answers the direct gets of an origin's name.
 	AnswerFor(name string) ([]*core.Subscription, error)

@@ -2,13 +2,13 @@ package origin
 
 import "bytes"
 
-// maxWaiting bounds what an origin has sent and this stream has no room for, in
-// bytes. Of more only the number is known; it is asked for again.
+// maxWaiting bounds the bytes of messages that wait for room in this stream. Further messages are
+// only counted, and are requested again.
 const maxWaiting = 1 << 20
 
-// originQueue holds messages that the stream can not take now: it is full and
-// refuses new ones, or account, server or disk are full. The origin keeps what waits
-// here too, or sends it again. [J-93]
+// originQueue holds messages that the stream cannot take now: it is full and refuses new ones, or
+// the account, server or disk is full. The origin still has these messages, or sends them again.
+// [J-93]
 type originQueue struct {
 	messages []incoming
 	bytes    int
@@ -16,16 +16,16 @@ type originQueue struct {
 	confirm  []byte // the flow control request to be answered then, nil for none
 }
 
-// any reports whether anything waits.
-func (q *originQueue) any() bool { return len(q.messages) > 0 }
+// hasMessages reports whether any message waits.
+func (q *originQueue) hasMessages() bool { return len(q.messages) > 0 }
 
-// clear forgets what waits: it comes again.
+// clear drops the waiting messages, which will be sent again.
 func (q *originQueue) clear() { *q = originQueue{} }
 
 // push puts a message behind the others.
 func (q *originQueue) push(m *incoming) {
 	size := len(m.subject) + len(m.header) + len(m.payload)
-	if q.behind = q.behind || q.any() && q.bytes+size > maxWaiting; q.behind {
+	if q.behind = q.behind || q.hasMessages() && q.bytes+size > maxWaiting; q.behind {
 		return
 	}
 	kept := *m
@@ -37,26 +37,26 @@ func (q *originQueue) push(m *incoming) {
 // StoreWaiting stores what has waited, as far as there is room now.
 func (o *Origin) StoreWaiting() {
 	q := &o.waiting
-	if !q.any() {
+	if !q.hasMessages() {
 		return
 	}
-	for q.any() && o.store(&q.messages[0]) {
+	for q.hasMessages() && o.storeMessage(&q.messages[0]) {
 		m := &q.messages[0]
 		q.bytes -= len(m.subject) + len(m.header) + len(m.payload)
 		*m = incoming{}
 		q.messages = q.messages[1:]
 	}
-	if q.any() {
+	if q.hasMessages() {
 		return
 	}
 	behind, confirm := q.behind, q.confirm
 	q.clear()
 	switch {
 	case behind && o.durable:
-		o.reset(0)
+		o.resetConsumer(0)
 	case behind:
 		o.Begin()
 	case confirm != nil:
-		o.confirm(confirm)
+		o.answerFlowControl(confirm)
 	}
 }
