@@ -17,10 +17,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A server that belonged to a cluster has copies of streams that others have too, and maybe streams
-// that were deleted while it was away. Which copy counts is decided when the servers are together
-// again (jetstream/regroup). Here is noted what that needs: how far each copy is, and which streams
-// the cluster had.
+// A server that belonged to a cluster has copies of streams that others have too, and perhaps of
+// streams that were deleted while it was away. Which copy counts is decided when the servers are
+// together again (jetstream/regroup). This file records what that needs: the position of each copy,
+// and which streams the cluster had.
 
 // FormerList is the list of streams of a cluster of nats-servers, as one of them had it.
 type FormerList struct {
@@ -29,11 +29,11 @@ type FormerList struct {
 	Index uint64 `json:"index"`
 	// Servers is how many kept the list.
 	Servers int `json:"servers"`
-	// IDs are those that the streams have in midge, and those of their consumers.
+	// IDs are midge's ids of the streams and of their consumers.
 	IDs []string `json:"ids"`
 }
 
-// formerListName is the note with the list, among those about streams.
+// formerListName is the file with the list, beside the records of imported streams.
 const formerListName = "list"
 
 // ReadFormerList returns the list that was taken over into a server's folder, nil if there was none.
@@ -77,9 +77,9 @@ func (imp *importer) openCluster(root fs.FS) error {
 	return err
 }
 
-// complete adds what the log of the stream's group has behind the newest message: the others may
-// have it, and a client may have been told so. It notes how far the copy is.
-func (c *streamCopy) complete() error {
+// appendLogTail adds the messages that the log of the stream's group has after the newest stored one:
+// other servers may have them, and they may have been acknowledged. It also records the copy's position.
+func (c *streamCopy) appendLogTail() error {
 	if c.imp.cluster == nil {
 		return nil
 	}
@@ -88,16 +88,16 @@ func (c *streamCopy) complete() error {
 		c.from.Notes = append(c.from.Notes, fmt.Sprintf("the log of its copies cannot be read to its end: %v", err))
 	}
 	for _, m := range log.Behind {
-		if !c.expected(&m) {
+		if !c.meetsExpectations(&m) {
 			continue // its publisher was refused
 		}
 		m.Seq = c.store.State().LastSeq + 1
 		c.recs = append(c.recs, c.withTTL(m))
-		if err := c.append(); err != nil {
+		if err := c.storeBlock(); err != nil {
 			return err
 		}
 	}
-	if err := c.eachPosition(c.resetConsumer); err != nil { // which may be behind what was the newest message
+	if err := c.eachPosition(c.resetConsumer); err != nil { // a position may lie beyond what was the newest message
 		return err
 	}
 	if err := c.store.Commit(0); err != nil {
@@ -109,9 +109,9 @@ func (c *streamCopy) complete() error {
 	return nil
 }
 
-// expected reports whether a message comes where its publisher wants it. Old releases have the others in
-// their logs too.
-func (c *streamCopy) expected(m *store.Record) bool {
+// meetsExpectations reports whether a message's Nats-Expected headers hold. Old releases have
+// refused messages in their logs too.
+func (c *streamCopy) meetsExpectations(m *store.Record) bool {
 	for name, have := range map[string]uint64{
 		"Nats-Expected-Last-Sequence":         c.store.State().LastSeq,
 		"Nats-Expected-Last-Subject-Sequence": c.store.SubjectState(string(m.Subject)).Last,
@@ -123,9 +123,9 @@ func (c *streamCopy) expected(m *store.Record) bool {
 	return true
 }
 
-// settleWaiting looks after a copy that was taken over before and waits for those of other servers. It
-// reports whether the stream is to be taken over anew: nobody has used the copy, and the original has
-// changed; or this copy is to count alone and is not there.
+// settleWaiting handles a copy that was taken over earlier and waits for those of other servers. It
+// reports whether the stream must be taken over again: because the copy is unused and the original
+// has changed, or because this copy is to count alone and is missing.
 func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool, err error) {
 	alone := slices.Contains(imp.Alone, ref.Name)
 	dir, there, err := imp.findPlace(ref)

@@ -12,12 +12,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// nats-server stores the configuration of a stream or consumer as in the API, with a
-// few members more. A member that midge does not know may change what the stream does:
-// such a stream stays where it is, unless the operator names a configuration.
+// nats-server stores the configuration of a stream or consumer as in the API, with a few more
+// fields. A field that midge does not know may change what the stream does, so such a stream is not
+// taken over unless the operator supplies a configuration.
 
-// decodeStored reads a stored configuration. Members that are not known must be
-// empty.
+// decodeStored reads a stored configuration. Unknown fields must be empty.
 func decodeStored(text []byte, into any) error {
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(text, &members); err != nil {
@@ -54,8 +53,8 @@ type storedStream struct {
 	Template string `json:"template_owner"`
 }
 
-// readStream makes a stored configuration one of midge's, with one copy, and returns how many the
-// stream had.
+// readStream converts a stored configuration to one of midge's with one copy, and returns how many
+// copies the stream had.
 func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, err error) {
 	var s storedStream
 	if err := decodeStored(text, &s); err != nil {
@@ -68,7 +67,7 @@ func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, er
 	for i := range c.Subjects {
 		c.Subjects[i] = strings.TrimSpace(c.Subjects[i])
 	}
-	if c.Mirror != nil { // old releases have let them in
+	if c.Mirror != nil { // old releases accepted these
 		c.Subjects, c.Duplicates = nil, 0
 	}
 	replicas = max(c.Replicas, 1)
@@ -80,12 +79,12 @@ func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, er
 	if err := c.Prepare(&api.StreamEnv{Account: api.Unlimited, Origin: func(string) *api.StreamConfig { return nil }}, false); err != nil {
 		return nil, 0, err
 	}
-	c.Duplicates = window // also none, where a default would be another one
+	c.Duplicates = window // keep even 0, which Prepare replaces by a default
 	return c, replicas, nil
 }
 
-// storedConsumer is meta.inf of a consumer. Its name is that of the folder: in the
-// file there can be none.
+// storedConsumer is meta.inf of a consumer. Its name is that of the folder, since the file may have
+// none.
 type storedConsumer struct {
 	api.ConsumerConfig
 	Created time.Time

@@ -14,8 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// copyConsumers copies the consumers. One that cannot be read is left out, and said
-// to be.
+// copyConsumers copies the consumers. One that cannot be read is left out, with a note.
 func (c *streamCopy) copyConsumers() error {
 	for i := range c.from.Consumers {
 		from := &c.from.Consumers[i]
@@ -74,9 +73,8 @@ func (c *streamCopy) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig) l
 	return meta
 }
 
-// positionOf returns where a consumer of nats-server's goes on in its stream, and
-// sets what meta has to say about that. Without a state it begins as its
-// configuration says.
+// positionOf returns where a nats-server consumer continues in its stream, and sets the matching
+// fields of meta. Without a state the consumer starts as its configuration says.
 func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.ConsumerMeta, now time.Time) store.ConsumerState {
 	st, cfg := s.State(), meta.Config
 	meta.Start = max(cfg.OptStartSeq, 1)
@@ -103,9 +101,8 @@ func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.Consume
 	return store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// restartLastWait starts the ack_wait again for messages that were delivered for the last
-// time: midge drops such a message at the end of it, old releases of nats-server keep
-// it.
+// restartLastWait restarts the ack_wait of messages on their last delivery: midge drops such a
+// message when the wait ends, while old releases of nats-server keep it.
 func restartLastWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	if maxDeliver <= 0 {
 		return
@@ -144,7 +141,7 @@ func (c *streamCopy) compareConsumers() error {
 	})
 }
 
-// eachPosition calls f with where each consumer that is not left out goes on.
+// eachPosition calls f with the position of each consumer that is not left out.
 func (c *streamCopy) eachPosition(f func(name string, state store.ConsumerState) error) error {
 	for i := range c.from.Consumers {
 		from := &c.from.Consumers[i]

@@ -18,8 +18,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// copyMark is what is remembered of a stream that is being taken over, so that a
-// restart goes on behind the last block that is done.
+// copyMark is the saved progress of a stream that is being taken over, so that a restart continues
+// after the last finished block.
 type copyMark struct {
 	// Original is the fingerprint of the original that is copied.
 	Original string    `json:"original"`
@@ -63,9 +63,9 @@ type streamCopy struct {
 	former   *layout.Former // nil for a server that belonged to no cluster
 }
 
-// openStore opens the copy's messages. Limits count when the stream is served:
-// until then every message of the original is there. As in a mirror, what a crash has
-// taken from the end comes once more.
+// openStore opens the copy's store. Limits apply only when the stream is served: until then it has
+// every message of the original. As in a mirror, messages that a crash has cut from the end are
+// stored again.
 func (c *streamCopy) openStore() error {
 	o := &c.imp.Options
 	s, err := file.Open(file.Options{
@@ -76,12 +76,12 @@ func (c *streamCopy) openStore() error {
 	return err
 }
 
-// run copies what is not copied yet, opens the copy again, and compares it.
-func (c *streamCopy) run() error {
+// copyAndCompare copies what is not copied yet, opens the copy again, and compares it.
+func (c *streamCopy) copyAndCompare() error {
 	if err := c.openStore(); err != nil {
 		return err
 	}
-	if err := c.copy(); err != nil {
+	if err := c.copyContents(); err != nil {
 		return errors.Join(err, c.store.Close())
 	}
 	if err := c.store.Close(); err != nil {
@@ -90,9 +90,9 @@ func (c *streamCopy) run() error {
 	if err := c.openStore(); err != nil {
 		return err
 	}
-	err := c.compare()
+	err := c.compareWithOriginal()
 	if err == nil {
-		err = c.complete()
+		err = c.appendLogTail()
 	}
 	if err == nil {
 		err = c.findReturned()
@@ -104,11 +104,11 @@ func (c *streamCopy) run() error {
 	return c.store.Close()
 }
 
-// copy copies the messages and the consumers' positions.
-func (c *streamCopy) copy() error {
+// copyContents copies the messages and the consumers' positions.
+func (c *streamCopy) copyContents() error {
 	have := c.store.State().LastSeq
 	if c.mark.Copied == 0 {
-		c.mark.Sources.begin(c.from)
+		c.mark.Sources.addSaved(c.from)
 	}
 	err := c.from.Visit(c.mark.Copied, &natsstore.Visitor{
 		Message: func(m *store.Record) error {
@@ -122,11 +122,11 @@ func (c *streamCopy) copy() error {
 		Deleted: func(seq uint64) error { c.gone = append(c.gone, seq); return nil },
 		Block: func(done int, last uint64, _ int64) error {
 			c.mark.Last = max(c.mark.Last, last)
-			if err := c.append(); err != nil {
+			if err := c.storeBlock(); err != nil {
 				return err
 			}
 			c.mark.Copied = done
-			return c.progress()
+			return c.noteProgress()
 		},
 	})
 	if err != nil {
@@ -151,9 +151,8 @@ func (c *streamCopy) withTTL(m store.Record) store.Record {
 	return m
 }
 
-// append stores the messages of a block, and then removes those that the block declares
-// dead.
-func (c *streamCopy) append() error {
+// storeBlock stores the messages of a block, and then removes those that the block declares dead.
+func (c *streamCopy) storeBlock() error {
 	if len(c.recs) > 0 {
 		_, err := c.store.Append(c.recs, false)
 		if i := slices.IndexFunc(c.recs, func(r store.Record) bool { return r.Err != nil }); i >= 0 {
@@ -173,9 +172,9 @@ func (c *streamCopy) append() error {
 	return c.store.Commit(0)
 }
 
-// progress reports how far the copy is, ends it when the server stops, and writes the
-// mark from time to time.
-func (c *streamCopy) progress() error {
+// noteProgress reports how far the copy is, ends it when the server stops, and writes the mark from
+// time to time.
+func (c *streamCopy) noteProgress() error {
 	c.imp.showProgress(c.from, 50*(c.mark.Copied+c.mark.Compared)/max(c.from.Blocks(), 1))
 	stopped := c.imp.stopped()
 	if !stopped && time.Since(c.marked) < markInterval {
@@ -190,7 +189,7 @@ func (c *streamCopy) progress() error {
 	return nil
 }
 
-// writeMark makes durable what is copied, and then says so.
+// writeMark syncs what is copied, and then writes the mark.
 func (c *streamCopy) writeMark() error {
 	c.marked = time.Now()
 	if len(c.mark.Missing) > markMissing {
@@ -211,8 +210,8 @@ func (c *streamCopy) writeMark() error {
 
 var errDiffers = errors.New("the copy differs from the original")
 
-// compare reads original and copy once more, side by side.
-func (c *streamCopy) compare() error {
+// compareWithOriginal reads original and copy once more, side by side.
+func (c *streamCopy) compareWithOriginal() error {
 	m := &c.mark
 	if m.Missing == nil {
 		m.Missing = make(map[uint64]struct{})
@@ -242,7 +241,7 @@ func (c *streamCopy) compare() error {
 		},
 		Block: func(done int, _ uint64, _ int64) error {
 			m.Compared = done
-			return c.progress()
+			return c.noteProgress()
 		},
 	})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// reader is how far a consumer of the copy is.
+// reader is the position of a consumer of the copy.
 type reader struct {
 	filters []string // none for everything
 	state   *store.ConsumerState
@@ -31,7 +31,7 @@ func (r *reader) finished(m *store.Record) bool {
 	return !pending && !gaveUp
 }
 
-// findReaders returns the consumers, nil if one was left out: what it needs is not known.
+// findReaders returns the consumers, or nil if one was left out, since its needs are unknown.
 func (c *streamCopy) findReaders() (list []reader, last uint64, err error) {
 	for i := range c.from.Consumers {
 		from := &c.from.Consumers[i]
@@ -74,9 +74,9 @@ func (c *streamCopy) eachFinished(do func(seq uint64) error) error {
 	return nil
 }
 
-// findReturned looks for messages that are back although all consumers are through with them:
-// releases before 2.10 forget the last deletes in a crash. As at a start of such a server
-// they go from an interest stream, and stay in a work queue.
+// findReturned looks for messages that have reappeared although all consumers have finished with
+// them: releases before 2.10 lose the last deletes in a crash. As when such a server starts, they
+// are removed from an interest stream and stay in a work queue.
 func (c *streamCopy) findReturned() error {
 	if c.config.Retention == api.LimitsRetention {
 		return nil

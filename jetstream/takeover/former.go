@@ -16,7 +16,7 @@ import (
 // FormerConsumer is a consumer of a former cluster's stream, as one of its servers had it. Its copies have a
 // log of their own: the server with the newest messages of a stream may have an older position.
 type FormerConsumer struct {
-	// ID tells it from others that had its name before.
+	// ID distinguishes it from earlier consumers of the same name.
 	ID     string          `json:"id"`
 	Name   string          `json:"name"`
 	Config json.RawMessage `json:"config"`
@@ -29,7 +29,7 @@ type FormerConsumer struct {
 	Index uint64 `json:"index,omitempty"`
 }
 
-// consumerID returns what tells a consumer from others that had its name before.
+// consumerID returns an id that distinguishes a consumer from earlier ones of the same name.
 func consumerID(stream natsstore.Ref, name string, created time.Time) string {
 	return layout.Identity(stream.Account, stream.Name+" "+name, created)
 }
@@ -50,13 +50,13 @@ func (s *Startup) Consumers(account, stream string) (list []FormerConsumer, err 
 	}
 	from, err := natsstore.OpenStream(root, ref, s.options.keys())
 	if err != nil {
-		return nil, readable(err)
+		return nil, withAdvice(err)
 	}
 	s.cluster.Advance(from)
 	for i := range from.Consumers {
 		x := &from.Consumers[i]
 		if x.Err != nil {
-			continue // it was left out, which was said
+			continue // it was left out, and that was logged
 		}
 		c := FormerConsumer{ID: consumerID(from.Ref, x.Name, x.Created), Name: x.Name, Config: x.Config, Created: x.Created, Term: x.Term, Index: x.Index}
 		if x.State != nil {
@@ -69,8 +69,8 @@ func (s *Startup) Consumers(account, stream string) (list []FormerConsumer, err 
 
 var errNoOriginals = errors.New("the files of the nats-server are gone")
 
-// SetConsumers gives a copy that nobody has opened the consumers that the stream has, in the place of those that
-// the copy had, and takes away those that were deleted.
+// SetConsumers replaces the consumers of a copy that is not open by those in list, and removes the
+// deleted ones.
 func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []FormerConsumer, deleted []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
 	for _, x := range list {
@@ -89,7 +89,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 	}
 	err := c.setConsumers(deleted)
 	if err == nil {
-		from.Notes = nil // which the log has already
+		from.Notes = nil // they were logged before
 		err = c.findReturned()
 	}
 	for _, n := range from.Notes {

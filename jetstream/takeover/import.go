@@ -25,10 +25,9 @@ import (
 //	<dir>/jetstream/<account>/<stream>/             the copy, as any stream
 //	<dir>/imported/*.meta                           one for each stream that was taken over
 //
-// One rename makes the copy a stream. Its folder has the mark of the copy in it, so
-// that a stream whose import a crash has ended right after the rename is not taken for
-// midge's own. The note in imported outlives the stream: a stream that was deleted here
-// does not come back.
+// One rename makes the copy a stream. Its folder contains the copy's mark, so that after a crash
+// right after the rename the stream is not mistaken for midge's own. The record in imported
+// outlives the stream: a stream that was deleted here does not come back.
 const (
 	importingName = "importing"
 	importedDir   = "imported"
@@ -40,8 +39,7 @@ type Options struct {
 	FS vfs.FS
 	// Dir is the folder of the server's streams.
 	Dir string
-	// Originals is where the nats-server has kept its accounts; nil is what lies in Dir
-	// on the disk.
+	// Originals is where the nats-server has kept its accounts; nil means Dir on the disk.
 	Originals fs.FS
 	// Free returns the room on the disk of a folder in bytes; nil if it is not known.
 	Free func(dir string) int64
@@ -58,15 +56,15 @@ type Options struct {
 	// Again names streams to take over once more although that was done before. They
 	// must have been deleted from midge.
 	Again []string
-	// Alone names streams of a cluster whose copy here counts although the others are not there, also
-	// if they were taken over before.
+	// Alone names streams of a cluster whose copy here counts without the other copies, even if they
+	// were taken over before.
 	Alone []string
 	// Stop ends the work between two blocks. The next call goes on from there.
 	Stop <-chan struct{}
 	// Progress is called with how far the work is, as text.
 	Progress func(text string)
 
-	standBy <-chan struct{} // another server leads: as Stop
+	standBy <-chan struct{} // closed when another server leads; acts like Stop
 }
 
 // Result is what became of a stream of nats-server's.
@@ -74,11 +72,11 @@ type Result struct {
 	Account, Stream string
 	Messages, Bytes uint64
 	Consumers       int
-	// Done is set where midge has the stream now, or would have it.
+	// Done is set if midge has the stream now, or would have it after a dry run.
 	Done bool
-	// Before is set where it was taken over earlier.
+	// Before is set if it was taken over earlier.
 	Before bool
-	// Err is why it stays where it is.
+	// Err is why it was not taken over.
 	Err error
 	// Notes are about what is different or damaged.
 	Notes []string
@@ -110,7 +108,7 @@ func Import(o Options) (list []Result, err error) {
 	}
 	refs, listErr := natsstore.List(root)
 	if listErr != nil {
-		listErr = readable(listErr)
+		listErr = withAdvice(listErr)
 	}
 	if len(refs) == 0 {
 		return nil, listErr
@@ -118,7 +116,7 @@ func Import(o Options) (list []Result, err error) {
 	if !o.DryRun {
 		unlock, lockErr := o.FS.Lock(o.Dir)
 		if lockErr != nil {
-			return nil, fmt.Errorf("%s: %w", o.Dir, readable(lockErr))
+			return nil, fmt.Errorf("%s: %w", o.Dir, withAdvice(lockErr))
 		}
 		defer func() { err = errors.Join(err, unlock()) }()
 	}
@@ -157,8 +155,8 @@ func Import(o Options) (list []Result, err error) {
 	return list, errors.Join(listErr, clusterErr)
 }
 
-// originals returns where nats-server keeps its accounts: it adds "jetstream" to a
-// store_dir that does not end in it. nil is nowhere; dir is "" for what is no folder.
+// originals returns where nats-server keeps its accounts: it adds "jetstream" to a store_dir that does
+// not end in it. root is nil if there is no such place; dir is "" if root is not a folder on the disk.
 func (o *Options) originals() (root fs.FS, dir string) {
 	if o.Originals != nil {
 		return o.Originals, ""
@@ -175,7 +173,7 @@ func (o *Options) originals() (root fs.FS, dir string) {
 	return diskFolder{dir}, dir
 }
 
-// keys returns those that nats-server may have used.
+// keys returns the keys that nats-server may have used.
 func (o *Options) keys() natsstore.Keys { return natsstore.Keys{string(o.Key), string(o.PreviousKey)} }
 
 // diskFolder is a folder on the disk whose errors have the whole path.
@@ -183,16 +181,16 @@ type diskFolder struct{ dir string }
 
 func (d diskFolder) Open(name string) (fs.File, error) {
 	f, err := os.DirFS(d.dir).Open(name)
-	return f, d.whole(err)
+	return f, d.withFullPath(err)
 }
 
 // Stat implements fs.StatFS.
 func (d diskFolder) Stat(name string) (fs.FileInfo, error) {
 	i, err := fs.Stat(os.DirFS(d.dir), name)
-	return i, d.whole(err)
+	return i, d.withFullPath(err)
 }
 
-func (d diskFolder) whole(err error) error {
+func (d diskFolder) withFullPath(err error) error {
 	if e, ok := err.(*fs.PathError); ok { //nolint:errorlint // as os.DirFS returns it
 		e.Path = path.Join(d.dir, e.Path)
 	}
@@ -223,7 +221,7 @@ func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) error {
 	now, err := natsstore.Fingerprint(root, ref)
 	if err != nil {
-		return readable(err)
+		return withAdvice(err)
 	}
 	r.original = now
 	if done, err := imp.findEarlier(ref, now, r); done || err != nil {
@@ -231,7 +229,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	}
 	s, err := natsstore.OpenStream(root, ref, imp.keys)
 	if err != nil {
-		return readable(err)
+		return withAdvice(err)
 	}
 	if imp.cluster != nil {
 		imp.cluster.Advance(s)
@@ -250,8 +248,8 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	}
 	c := &streamCopy{imp: imp, from: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountFolder(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
 	defer func() { r.Notes = append(r.Notes, s.Notes...) }()
-	if err := c.begin(now); err != nil {
-		return readable(err)
+	if err := c.prepareFolder(now); err != nil {
+		return withAdvice(err)
 	}
 	if err := imp.checkRoom(s, c.mark.Copied); err != nil {
 		return c.giveUp(err)
@@ -259,14 +257,14 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if imp.DryRun {
 		return c.countMessages(r)
 	}
-	err = c.run()
+	err = c.copyAndCompare()
 	if errors.Is(err, errDiffers) && c.resumed { // by what a power cut did to the earlier attempt
 		if err = layout.Clear(imp.FS, c.dir, importingName); err == nil {
 			c = &streamCopy{imp: imp, from: s, config: cfg, replicas: replicas, dir: c.dir}
-			err = c.begin(now)
+			err = c.prepareFolder(now)
 		}
 		if err == nil {
-			err = c.run()
+			err = c.copyAndCompare()
 		}
 	}
 	if err != nil {
@@ -277,7 +275,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if again, err := natsstore.Fingerprint(root, ref); err != nil || again != now {
 		return c.giveUp(errors.Join(errWritten, err))
 	}
-	return c.finish(now)
+	return c.installCopy(now)
 }
 
 var (
@@ -285,8 +283,8 @@ var (
 	errOwn     = errors.New("midge has a stream of that name already, which stays as it is")
 )
 
-// readable adds what to do about files that cannot be read or written.
-func readable(err error) error {
+// withAdvice adds what to do to an error about files that cannot be read or written.
+func withAdvice(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: midge's user has to be allowed to read and write there", err)
@@ -312,7 +310,7 @@ func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, r
 	return cfg, replicas, nil
 }
 
-// checkRoom reports whether the disk has room for what is not copied yet.
+// checkRoom returns an error if the disk has no room for what is not copied yet.
 func (imp *importer) checkRoom(s *natsstore.Stream, copied int) error {
 	if imp.Free == nil {
 		return nil
@@ -329,8 +327,8 @@ func (imp *importer) checkRoom(s *natsstore.Stream, copied int) error {
 	return nil
 }
 
-// begin finds out where an earlier attempt has ended, and makes the folder.
-func (c *streamCopy) begin(original string) error {
+// prepareFolder finds out where an earlier attempt has ended, and makes the folder.
+func (c *streamCopy) prepareFolder(original string) error {
 	c.mark = copyMark{Original: original, Began: time.Now().UTC()}
 	if c.imp.DryRun {
 		return nil
@@ -359,7 +357,7 @@ func (c *streamCopy) begin(original string) error {
 	return nil
 }
 
-// giveUp removes the copy, unless it only was interrupted or there is none.
+// giveUp removes the copy, unless it was only interrupted or this is a dry run.
 func (c *streamCopy) giveUp(err error) error {
 	if errors.Is(err, errStopped) || c.imp.DryRun {
 		return err
@@ -367,11 +365,11 @@ func (c *streamCopy) giveUp(err error) error {
 	if vfs.NoRoom(err) {
 		err = fmt.Errorf("the disk has no room for a copy: %w", err)
 	}
-	return errors.Join(readable(err), layout.Clear(c.imp.FS, c.dir, importingName))
+	return errors.Join(withAdvice(err), layout.Clear(c.imp.FS, c.dir, importingName))
 }
 
-// finish makes the copy a stream.
-func (c *streamCopy) finish(original string) error {
+// installCopy makes the copy a stream.
+func (c *streamCopy) installCopy(original string) error {
 	fs, ref := c.imp.FS, c.from.Ref
 	created := c.from.Created
 	if cl := c.imp.cluster; cl != nil && cl.Streams[ref] != nil {

@@ -32,8 +32,8 @@ func (imp *importer) accountFolder(name string) string {
 	return path.Join(dir, layout.AccountFolder(names, name))
 }
 
-// findRecord finds the note about a stream, and what it is to be called. Streams whose names
-// differ in upper and lower case have two on every file system.
+// findRecord returns the import record of a stream, if any, and its file name. Streams whose names
+// differ only in case get separate records on every file system.
 func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name string, err error) {
 	dir, full := path.Join(imp.Dir, importedDir), ref.Account+"/"+ref.Name
 	for _, name = range []string{layout.FileName(full), layout.DistinctFileName(full)} {
@@ -85,12 +85,11 @@ func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) 
 	if _, err := metafile.Read(imp.FS, target, importingName); err != nil || again {
 		return false, errOwn
 	}
-	r.Before = true // and a crash came before the note
+	r.Before = true // and a crash came before the record was written
 	return true, imp.saveRecord(ref, original)
 }
 
-// describeChange returns the note about a stream whose original is another than it was when it was
-// taken over.
+// describeChange returns the note for a stream whose original has changed since it was taken over.
 func (imp *importer) describeChange(stream string, taken time.Time) string {
 	return fmt.Sprintf("nats-server has written to it since midge took it over on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" takes it over anew", taken.Format(time.DateTime), imp.Dir, stream)
 }
@@ -136,7 +135,7 @@ func (imp *importer) saveRecord(ref natsstore.Ref, original string) error {
 	return metafile.Write(imp.FS, dir, name, text)
 }
 
-// checkSubjects reports, as an error, that another stream of the account has the stream's subjects.
+// checkSubjects returns an error if another stream of the account has one of the stream's subjects.
 func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) error {
 	others, err := imp.configs(ref.Account)
 	if err != nil {

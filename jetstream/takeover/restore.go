@@ -26,9 +26,8 @@ type restore struct {
 	consumers []func() error // they need the messages
 }
 
-// Restore reads an archive into a stream, which nobody else knows yet. The stream's
-// limits count at the end: an archive may have messages that are dead, and says so
-// behind them.
+// Restore reads an archive into a stream that is not yet visible to others. The stream's limits
+// apply only at the end: an archive may contain messages that it declares dead later.
 func Restore(s *stream.Stream, archive io.Reader) error {
 	r := &restore{stream: s, config: s.Config()}
 	if err := s.BeginRestore(); err != nil {
@@ -47,10 +46,10 @@ func Restore(s *stream.Stream, archive io.Reader) error {
 	if err != nil {
 		return err
 	}
-	return r.finish(last)
+	return r.finishRestore(last)
 }
 
-// noteConsumer notes a consumer to be added behind the messages.
+// noteConsumer notes a consumer to be added after the messages.
 func (r *restore) noteConsumer(c *backup.Consumer) error {
 	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.Start, Resume: c.Resume, Config: c.Config}
 	r.consumers = append(r.consumers, func() error {
@@ -62,9 +61,9 @@ func (r *restore) noteConsumer(c *backup.Consumer) error {
 	return nil
 }
 
-// finish has the limits count, and the consumers begin. last is the last sequence that
-// the stream had.
-func (r *restore) finish(last uint64) error {
+// finishRestore applies the limits and adds the consumers. last is the last sequence that the
+// stream had.
+func (r *restore) finishRestore(last uint64) error {
 	s := r.stream
 	if err := s.EndRestored(last); err != nil {
 		return err

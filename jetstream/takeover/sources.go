@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sourcePositions are how far other streams have been copied into this one, by what
-// the headers of the copies call them: stream, filters and destinations.
+// sourcePositions record how far other streams have been copied into this one, keyed as the copies'
+// headers name them: stream, filters and destinations.
 type sourcePositions map[string]sourcePosition
 
 type sourcePosition struct {
@@ -20,12 +20,12 @@ type sourcePosition struct {
 	From uint64 `json:"from"` // headers of messages before this sequence are older
 }
 
-// maxSourcePositions bounds what headers can have remembered.
+// maxSourcePositions bounds how many positions headers can add.
 const maxSourcePositions = 10_000
 
-// begin takes what a nats-server since 2.15 has noted. That is all there is when the
-// copies are gone, as in a work queue.
-func (p *sourcePositions) begin(s *natsstore.Stream) {
+// addSaved adds the positions that nats-server saves since 2.15. They are all that is left when the
+// copied messages are gone, as in a work queue.
+func (p *sourcePositions) addSaved(s *natsstore.Stream) {
 	for _, src := range s.Sources {
 		p.set(src.Name, sourcePosition{src.Seq, s.SourcesUntil})
 	}
@@ -40,9 +40,9 @@ func (p *sourcePositions) set(name string, at sourcePosition) {
 	}
 }
 
-// noteMessage takes a message's header: stream and sequence, since 2.10 also filter and
-// destination, since 2.15 subject and origin, with a blank between them. Of several
-// filters or destinations there is a form feed between them. [jetstream-api.md 9]
+// noteMessage reads a message's source header: stream and sequence, since 2.10 also filter and
+// destination, since 2.15 subject and origin, separated by blanks. Several filters or destinations
+// are separated by form feeds. [jetstream-api.md 9]
 func (p *sourcePositions) noteMessage(m *store.Record) {
 	v := protocol.HeaderValue(m.Header, "Nats-Stream-Source")
 	if v == nil {
@@ -63,9 +63,9 @@ func (p *sourcePositions) noteMessage(m *store.Record) {
 	p.set(name, sourcePosition{seq, m.Seq})
 }
 
-// state returns where the copying of a source goes on. A name does not tell two servers
-// apart that both have the stream: the lower position counts then, as twice is better
-// than never.
+// state returns where the copying of a source continues. If two servers both have a stream of that
+// name, their positions cannot be told apart and the lower one is used: a duplicate is better than
+// a gap.
 func (p sourcePositions) state(src *api.StreamSource) store.ConsumerState {
 	filters, dests := cmp.Or(src.FilterSubject, ">"), ">"
 	if len(src.SubjectTransforms) > 0 {

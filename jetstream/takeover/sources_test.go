@@ -32,7 +32,7 @@ func TestSourcesGoOnWhereTheyWere(t *testing.T) {
 		{[]string{"", "", "S 9 > > a AbCdEfGh"}, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 9},
 	} {
 		var p sourcePositions
-		p.begin(&natsstore.Stream{Sources: c.noted, SourcesUntil: 3})
+		p.addSaved(&natsstore.Stream{Sources: c.noted, SourcesUntil: 3})
 		for i, h := range c.headers {
 			p.noteMessage(&store.Record{Seq: uint64(i) + 1, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Stream-Source: %s\r\n\r\n", h)})
 		}

@@ -90,14 +90,14 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 	return !stopped
 }
 
-// How long midge looks whether the originals change, with longer and longer pauses.
+// The first pause between checks of the originals, and the bound on the pauses, which double.
 const (
 	firstLook = 15 * time.Second
 	lastLook  = time.Hour
 )
 
-// watchOriginals reports when a nats-server still writes to streams that were taken over.
-// One that runs on another machine, or on macOS, is not seen before.
+// watchOriginals reports when a nats-server still writes to streams that were taken over. A server
+// on another machine, or on macOS, cannot be detected earlier.
 func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 	root, _ := s.options.originals()
 	for wait := firstLook; wait < lastLook && len(taken) > 0; wait *= 2 {

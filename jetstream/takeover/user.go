@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// userOf names another process that uses nats-server's streams, "" if none is seen. Linux
-// names those that it lets this process look at, also idle ones, and knows which files others
-// on this machine have open, as Windows does; macOS says nothing.
+// userOf names another process that uses nats-server's streams, "" if none is seen. Linux reveals
+// the processes that this one may inspect, even idle ones. Linux and Windows also know which files
+// other processes on this machine have open; macOS offers neither.
 func userOf(dir string, root fs.FS, refs []natsstore.Ref) string {
 	if name := processWith(dir); name != "" {
 		return name
