@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Difference is the error of a copy that has done the same as its leader's, and has something else.
+// Difference is the error of a copy that has applied the same entries as its leader but has other totals.
 type Difference struct {
 	Index       uint64 // of the entry behind which they differ
 	Leader, Own replica.Totals
@@ -19,7 +19,8 @@ func (d *Difference) Error() string {
 	return fmt.Sprintf("copy has %v, and its leader's %v", d.Own, d.Leader)
 }
 
-// withTotals fills in what the leader's copy has, where notes ask for it, or leaves that out.
+// withTotals fills in the leader's totals where a note asks for them, or drops that note if they
+// cannot be compared.
 func withTotals(notes []Note, s store.Stream) []Note {
 	for i := range notes {
 		if notes[i].Kind == Totals {
@@ -32,7 +33,7 @@ func withTotals(notes []Note, s store.Stream) []Note {
 	return notes
 }
 
-// Compare returns a Difference if a copy that has done an entry has not what its leader's had.
+// Compare returns a Difference if a copy that has applied an entry has other totals than its leader had.
 func Compare(index uint64, notes []Note, s store.Stream) error {
 	for i := range notes {
 		if notes[i].Kind != Totals {

@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// Drain lets another goroutine stop a leader until all that it has done is agreed on. A busy leader
-// never gets there by itself, and its store can free disk space at no other moment. The zero value is ready.
+// Drain lets another goroutine stop a leader until all its changes are agreed on. A busy leader never
+// reaches that state by itself, and its store can free disk space only then. The zero value is ready.
 type Drain struct {
-	done atomic.Pointer[chan struct{}] // nil while nobody wants it
+	done atomic.Pointer[chan struct{}] // nil while no drain is requested
 }
 
-// Await stops the leader, which wake makes look, and returns when nothing is ahead, the stream has ended,
-// or after patience. The leader goes on when resume is called. One goroutine at a time may call it.
+// Await asks the leader to stop, calls wake so that it notices, and returns when nothing is ahead,
+// the stream has ended, or patience has passed. The leader goes on when resume is called. One
+// goroutine at a time may call it.
 func (d *Drain) Await(wake func(), ended <-chan struct{}) (resume func()) {
 	done := make(chan struct{}, 1)
 	d.done.Store(&done)

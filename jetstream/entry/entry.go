@@ -1,4 +1,4 @@
-// Package entry has what the copies of a stream agree on: an entry for each turn of its leader.
+// Package entry defines what the copies of a stream agree on: one entry for each turn of its leader.
 package entry
 
 import (
@@ -13,10 +13,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Note is what belongs to a stream with copies and is not in its store. A store has messages and
-// the positions of consumers; the rest is in notes, which are agreed on with the changes of their turn: configurations, which
-// are files beside the store, and ids of messages that nobody wanted. An entry of the stream's
-// log is
+// Note is state of a replicated stream that is not in its store. The store has the messages and the
+// positions of consumers. Notes carry the rest, and are agreed on with the changes of their turn:
+// configurations, which are files beside the store, and the ids of messages that no consumer
+// wanted. An entry of the stream's log is
 //
 //	version 1 | notes: n, (kind 1, ...)... | changes of the store
 //
@@ -40,7 +40,7 @@ const (
 	Consumer Kind = 1 + iota // its configuration
 	ID                       // of a message that nobody wanted
 	Config                   // the stream's
-	Totals                   // of the leader's copy behind this entry, for others to compare
+	Totals                   // of the leader's copy after this entry, for the others to compare
 )
 
 const (
@@ -129,7 +129,7 @@ func Parse(b []byte) (notes []Note, changes []byte, err error) {
 	return notes, v.Rest, nil
 }
 
-// packBytes is about how much of notes Pack puts into an entry.
+// packBytes is roughly how many bytes of notes Pack puts into an entry.
 const packBytes = 256 << 10
 
 // Pack returns an entry with some notes of a long list, and where the next ones begin: 0 if

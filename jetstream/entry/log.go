@@ -15,20 +15,20 @@ type Log interface {
 	// the stream is notified later. After ErrNotYet the turn stays open, and is committed together
 	// with the next changes.
 	Commit(last uint64, changed bool, notes []Note) (index uint64, agreed bool, err error)
-	// ConfirmLead asks whether this copy still leads, for a turn that has only read. It returns the number
-	// of the question, whose answer the stream hears later; 0 needs none.
+	// ConfirmLead asks whether this copy still leads, for a turn that has only read. It returns the
+	// number of the question, which is answered later, or 0 if no answer is needed.
 	ConfirmLead() (question uint64)
 }
 
 // An entry has what one turn has changed, and has to fit into a record of the journal.
 const (
-	// TurnBytes is how much of what waits for a stream with copies one turn takes.
+	// TurnBytes is how much queued input one turn of a replicated stream takes.
 	TurnBytes = 1 << 20
 	// MaxMessageBytes bounds a message of such a stream, and all messages of an atomic batch together.
 	MaxMessageBytes = 24 << 20
 )
 
-// ErrNotYet is the error of a turn that goes on until it can be proposed.
+// ErrNotYet means that the turn stays open until it can be proposed.
 var ErrNotYet = errors.New("the changes of this turn cannot be proposed yet")
 
 // Local is the log of an unreplicated stream: whatever its store has committed is agreed on.
@@ -47,9 +47,9 @@ func (Local) ConfirmLead() uint64 { return 0 }
 
 // Proposer is the group of a stream's copies, as their leader uses it.
 type Proposer interface {
-	// Propose has the group take an entry for the next index, as that of a quorum.Group does.
+	// Propose proposes an entry for the next index, like quorum.Group's Propose.
 	Propose(next func(index uint64) []byte) error
-	// ConfirmLead is that of Log.
+	// ConfirmLead is the same as in Log.
 	ConfirmLead() (question uint64)
 }
 

@@ -10,17 +10,16 @@ import (
 const (
 	// patience is how long a stream pauses for a copy that does not ask again.
 	patience = time.Second
-	// interval is how long it goes on then before it pauses again.
+	// interval is how long the stream then runs before it may pause again.
 	interval = 10 * time.Second
 )
 
-// Pause keeps a busy leader from beginning anything new until all that it has done is agreed on:
-// there is no other moment in which it can show its state. Its zero value does not. The store's
-// writer uses it.
+// Pause keeps a busy leader from starting new work until all its changes are agreed on, since only
+// then can it send its state. The zero value does not pause. The store's writer uses it.
 type Pause struct{ until time.Time }
 
-// Note takes the error of showing the state: after store.ErrAhead the leader pauses until it is asked
-// again. wake is called if nobody does. Note reports whether it pauses.
+// Note takes the error of an attempt to read the state, and reports whether the leader pauses. After
+// store.ErrAhead it pauses until it is asked for the state again; wake is called in case it is not.
 func (p *Pause) Note(err error, wake func()) bool {
 	if !errors.Is(err, store.ErrAhead) {
 		p.until = time.Time{}

@@ -16,16 +16,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/quorum"
 )
 
-// ElectionPatience is how long a call waits for somebody who leads. [JC-23]
+// ElectionPatience is how long a call waits for a leader. [JC-23]
 const ElectionPatience = 2 * time.Second
 
-// What servers ask of the one that leads the list.
+// Calls that servers send to the leader of the list.
 const (
 	CallList   = "list"   // listRequest
 	CallUnlist = "strike" // unlistRequest
 )
 
-// Logger takes what goes wrong.
+// Logger logs failures.
 type Logger interface {
 	Debugf(format string, v ...any)
 	Warnf(format string, v ...any)
@@ -34,7 +34,7 @@ type Logger interface {
 // Registrar is one server's access to the list. Any goroutine may call its methods.
 type Registrar struct {
 	// Immutable after construction; all are required.
-	Server  string // the name of this one
+	Server  string // the name of this server
 	Site    *cluster.Site
 	Streams *meta.Directory
 	Peers   *peers.Peers
@@ -46,7 +46,7 @@ type Registrar struct {
 	changes sync.Mutex // held while the leader checks and lists a stream
 }
 
-// listRequest is a stream that a server has, for the list.
+// listRequest asks the leader to list a stream that a server has.
 type listRequest struct {
 	Account string      `json:"account"`
 	Stream  string      `json:"stream"`
@@ -71,7 +71,7 @@ func (r *Registrar) Leader() (string, bool) {
 	return st.Leader, st.Leader != "" && st.Usable
 }
 
-// Enlist has the list take an entry with a configuration.
+// Enlist puts an entry with a configuration into the list.
 func (r *Registrar) Enlist(account string, entry *meta.Stream, c *api.StreamConfig, offered bool) *api.Error {
 	text, err := json.Marshal(c)
 	if err != nil {
@@ -82,7 +82,7 @@ func (r *Registrar) Enlist(account string, entry *meta.Stream, c *api.StreamConf
 	return r.askLeader(CallList, q, func() *api.Error { return r.listStream(q) })
 }
 
-// Unlist has the list say that a stream is deleted, and returns when this server knows it too.
+// Unlist marks a stream as deleted in the list, and returns when this server knows that too.
 func (r *Registrar) Unlist(account, name, id string) *api.Error {
 	q := &unlistRequest{account, name, id}
 	err := r.askLeader(CallUnlist, q, func() *api.Error { return r.removeListed(q) })
@@ -92,7 +92,7 @@ func (r *Registrar) Unlist(account, name, id string) *api.Error {
 	return err
 }
 
-// askLeader has whoever leads the list do something.
+// askLeader sends a call to the leader of the list, or calls here if this server leads.
 func (r *Registrar) askLeader(what string, q any, here func() *api.Error) *api.Error {
 	for deadline := time.Now().Add(ElectionPatience); ; <-time.After(quorum.TickInterval / 10) {
 		err := api.ErrClusterNotAvail
@@ -101,8 +101,8 @@ func (r *Registrar) askLeader(what string, q any, here func() *api.Error) *api.E
 		} else if known {
 			err = r.askServer(leader, what, q)
 		}
-		// While one leader hands over to the next, neither changes the list. Nothing is done twice: what
-		// is there already is the same.
+		// During a change of leader neither server changes the list, so retry. That is safe: a repeated
+		// call has the same result.
 		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode || time.Now().After(deadline) {
 			return err
 		}
@@ -168,7 +168,7 @@ func (r *Registrar) changeError(err error) *api.Error {
 	return api.ErrClusterNotAvail
 }
 
-// Answer does what another server asks with CallList or CallUnlist.
+// Answer handles a CallList or CallUnlist from another server.
 func (r *Registrar) Answer(c *peers.Call) *api.Error {
 	if c.What == CallList {
 		q := new(listRequest)

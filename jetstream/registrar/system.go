@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/meta"
 )
 
-// RemoveServer takes a server out of the list, which this one leads, and gives its copies to others.
-// A stream that has no other server to go to has a copy less until there is one. [JC-37]
+// RemoveServer removes a server from the list, which this server must lead, and gives its copies to
+// others. A stream with no other server to go to has one copy fewer until there is one. [JC-37]
 func (r *Registrar) RemoveServer(leaves func(server string) bool) *api.Error {
 	members := r.Site.State().Members
 	i := slices.IndexFunc(members, leaves)

@@ -1,13 +1,13 @@
 // Package standby decides which of several servers with JetStream serves streams where they do not
 // share them.
 //
-// One leads: it serves, and the others stand by. A server with streams goes before one without, and
-// then the one that has served first; all servers come to the same result from the claims that they
-// exchange. A server that has stood by for one with streams remembers it: it does not serve other
-// streams under their names because it was started first the next time.
+// One server leads and serves, and the others stand by. A server with streams wins over one
+// without, and otherwise the one that served first; all servers reach the same result from the
+// claims that they exchange. A server that has stood by for one with streams remembers that, so it
+// does not serve different streams under the same names just because it starts first the next time.
 //
-// Servers that share their streams (jetstream/cluster) stand by for other programs' only, and until
-// their list is in use.
+// Servers that share their streams (jetstream/cluster) stand by only for a nats-server, and only
+// until their list is in use.
 package standby
 
 import (
@@ -27,7 +27,7 @@ import (
 
 // Options are what a server needs to know whether it stands by. All but InUse are required.
 type Options struct {
-	Server string // the name of this one
+	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // of its streams
 	Log    Logger
@@ -39,25 +39,25 @@ type Options struct {
 	SharedBefore bool
 }
 
-// Logger takes what an operator has to know.
+// Logger logs what an operator has to know.
 type Logger interface {
 	Warnf(format string, v ...any)
 	Errorf(format string, v ...any)
 }
 
-// leaderName is the file in the folder of streams that remembers.
+// leaderName is the file with the record, in the folder of streams.
 const leaderName = "leader"
 
 // Standby is what a server knows of who serves streams. Its methods may be called by any goroutine.
 type Standby struct {
 	opt      Options
-	made     time.Time     // when; immutable
+	made     time.Time     // when New was called; immutable
 	replaced chan struct{} // closed when another one leads
 
 	mu     sync.Mutex // guards the fields below, also while the record is written
 	record record
 	claims bool              // this server serves, or is about to
-	leader string            // who does instead, "" if it does
+	leader string            // the server that serves instead, "" if this one does
 	claim  api.Claim         // the leader's
 	rivals map[string]*rival // others that serve as well, by name
 }
@@ -67,7 +67,7 @@ func New(opt Options) *Standby {
 	return &Standby{opt: opt, made: time.Now().UTC(), replaced: make(chan struct{})}
 }
 
-// record is what outlives a server.
+// record is the state that survives a restart.
 type record struct {
 	// Since is when the first stream was made here, zero if there was none.
 	Since time.Time `json:"since,omitzero"`
@@ -87,9 +87,8 @@ const (
 	RoleStandby             // another one leads
 )
 
-// Recall reads what the role was before, and has the server claim to lead unless
-// another does. A record that cannot be read is as none, and for a server that is
-// alone it does not matter who else led.
+// Recall reads the previous role from the record, and claims the lead unless another server has it.
+// An unreadable record counts as none, and a server that is alone ignores who led before.
 func (s *Standby) Recall(alone bool) Role {
 	if s.opt.InUse != nil {
 		if alone || s.opt.SharedBefore {
@@ -156,8 +155,8 @@ func (s *Standby) Former() string {
 	return r.Leader
 }
 
-// sharedSince has servers that know only one leader stand by for those that share their
-// streams.
+// sharedSince is earlier than any other claim, so that servers which expect a single leader stand
+// by for those that share their streams.
 var sharedSince = time.Unix(0, 0).UTC()
 
 // Replaced returns a channel that is closed when another server leads instead of this one.
@@ -173,8 +172,8 @@ func (s *Standby) StandsBy() bool {
 	}
 }
 
-// NoteClaim takes the claim of another server, nil if that does not serve, and reports
-// whether this one stands by from now on: then it is to be stopped.
+// NoteClaim records the claim of another server, nil if that server does not serve. It reports
+// whether this server stands by from now on, and so must be stopped.
 func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,8 +212,8 @@ func (s *Standby) NoteClaim(server string, c *api.Claim) (standBy bool) {
 	return true
 }
 
-// noteRival notes a server that serves streams and should not, and reports whether it has
-// gone on for so long that the operator is to be told, which is once.
+// noteRival records a server that serves streams and should not. It returns true once, when that
+// has lasted long enough to be logged.
 func (s *Standby) noteRival(server string) bool {
 	if s.rivals == nil {
 		s.rivals = make(map[string]*rival)
@@ -224,14 +223,14 @@ func (s *Standby) noteRival(server string) bool {
 		s.rivals[server] = &rival{since: time.Now()}
 		return false
 	}
-	if r.told || !r.staysTooLong() {
+	if r.logged || !r.staysTooLong() {
 		return false
 	}
-	r.told = true
+	r.logged = true
 	return true
 }
 
-// followLocked notes who leads, and remembers it once that has streams.
+// followLocked records the leader, and saves it to disk once the leader has streams.
 func (s *Standby) followLocked(server string, c api.Claim) {
 	s.leader, s.claim = server, c
 	if r := &s.record; c.Streams && (r.Leader != server || !r.Claim.Since.Equal(c.Since)) {
@@ -277,8 +276,8 @@ func (s *Standby) NoteStreams() {
 
 // rival is a server that serves although it should stand by.
 type rival struct {
-	since time.Time // it is known
-	told  bool      // to the log
+	since  time.Time // when it was first noticed
+	logged bool      // it has been logged
 }
 
 // rivalPatience is how long a server may take until it stands by.
@@ -290,9 +289,9 @@ func rivalText(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: two answer the same calls. Take jetstream out of its configuration", server)
 }
 
-// Problems returns the problems of a server that stands by, and of others that
-// should. To stand by is no fault, and an orchestrator is not to replace a server for
-// it; but who asks for an account's streams does not find them here.
+// Problems returns the health problems of a server that stands by, and of others that should.
+// Standing by is not a fault, and an orchestrator must not replace a server for it; but a check
+// that names an account fails, since its streams are not here.
 func (s *Standby) Problems(account string) []api.HealthProblem {
 	var list []api.HealthProblem
 	s.mu.Lock()
