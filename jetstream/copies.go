@@ -16,11 +16,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// A stream with several copies is open on all servers that have one. They are a group
-// (jetstream/member), and whoever leads it serves the stream. The list of streams says which
-// servers that are, and each of them does what follows from it (attend).
+// A replicated stream is open on all servers that have a copy. The copies form a group
+// (jetstream/member), whose leader serves the stream. The list of streams names those servers, and
+// each of them acts on it (followList).
 
-// member returns the member that a stream is, nil for one with a single copy.
+// member returns the Member of a stream, nil for a stream with a single copy.
 func (t *tenant) member(s *stream.Stream) *member.Member {
 	if sh := t.engine.shared.Load(); sh != nil && s != nil {
 		return sh.copies.OfStream(s)
@@ -33,14 +33,14 @@ func (t *tenant) member(s *stream.Stream) *member.Member {
 func (sh *sharing) joinGroup(group string) quorum.Machine {
 	m := sh.copies.OfGroup(group)
 	if m == nil {
-		return nil // and not a machine that is nil
+		return nil // a nil interface, not a nil *Member
 	}
 	sh.site.Enqueue(m.FindGroup)
 	return m
 }
 
-// addCopies lists a new stream that is open, and has the servers that shall have it form its group.
-// The stream serves when one of the others has its copy.
+// addCopies lists a new, open stream and founds its group, which the given servers then join. The
+// stream serves once one of the other servers has its copy.
 func (t *tenant) addCopies(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
 	sh := t.engine.shared.Load()
 	if sh == nil {
@@ -57,9 +57,9 @@ func (t *tenant) addCopies(s *stream.Stream, c *api.StreamConfig, servers []stri
 	return nil
 }
 
-// beginGroup has the only copy of a stream, which is open, begin its group, and returns when that is
-// on disk. Until then its folder does not name the group: whoever finds it like this begins
-// again. After an error other than errUnanswered the stream is closed.
+// beginGroup founds the group of an open stream with one copy, and returns when the group is on
+// disk. Until then the stream's folder does not name the group, so a restart founds it again. After
+// an error other than errUnanswered the stream is closed.
 func (t *tenant) beginGroup(s *stream.Stream, l *meta.Stream) error {
 	m, found, err := t.foundGroup(s, l)
 	if err != nil {
@@ -74,7 +74,7 @@ func (t *tenant) beginGroup(s *stream.Stream, l *meta.Stream) error {
 	return nil
 }
 
-// foundGroup is beginGroup without the waiting. It reports whether the group was there.
+// foundGroup is beginGroup without the waiting. It reports whether the group already existed.
 func (t *tenant) foundGroup(s *stream.Stream, l *meta.Stream) (m *member.Member, found bool, err error) {
 	if m, err = t.openMember(s, l.Group); err != nil {
 		return nil, false, err
@@ -92,7 +92,7 @@ func (t *tenant) foundGroup(s *stream.Stream, l *meta.Stream) (m *member.Member,
 	return m, found, nil
 }
 
-// openMember makes an open stream a copy, which is not started. After an error the stream is closed.
+// openMember makes an open stream a copy, without starting it. After an error the stream is closed.
 func (t *tenant) openMember(s *stream.Stream, group string) (*member.Member, error) {
 	sh := t.engine.shared.Load()
 	k := meta.Key{Account: t.name, Stream: s.Name}
@@ -118,8 +118,8 @@ func (t *tenant) closeUnstarted(s *stream.Stream) error {
 	return s.Messages.Close()
 }
 
-// leaveGroup closes the group of a stream with several copies on this server, or has the journal
-// forget it.
+// leaveGroup closes the group of a replicated stream on this server. If forget is set, the group is
+// also removed from the journal.
 func (t *tenant) leaveGroup(s *stream.Stream, forget bool) {
 	m := t.member(s)
 	if m == nil {
@@ -131,7 +131,7 @@ func (t *tenant) leaveGroup(s *stream.Stream, forget bool) {
 	t.engine.shared.Load().copies.Remove(m)
 }
 
-// followList does what the list says about the copies of a stream on this server.
+// followList brings this server's copy of a stream in line with the list.
 func (sh *sharing) followList(k meta.Key) {
 	l, own := sh.streams.Get(k.Account, k.Stream), sh.engine.opts.ServerName
 	if l == nil || sh.opening.Load() {
@@ -192,8 +192,8 @@ func (sh *sharing) followList(k meta.Key) {
 	}
 }
 
-// setAside keeps what is on disk under the name of a stream that is another one, or another copy,
-// under a name of its own, and frees the stream's. change is held.
+// setAside renames a folder that has a stream's name but holds another stream, or another copy,
+// which frees the name. change is held.
 func (t *tenant) setAside(name string) error {
 	aside, err := layout.SetAside(t.engine.opts.FS, path.Join(t.folder(), name))
 	if err != nil {
@@ -204,7 +204,7 @@ func (t *tenant) setAside(name string) error {
 	return nil
 }
 
-// setAsideCopy keeps a copy that the others have gone on without. A server of its own can serve it.
+// setAsideCopy keeps a copy that the others have gone on without. A standalone server can serve it.
 func (t *tenant) setAsideCopy(s *stream.Stream) error {
 	s.Group = ""
 	return errors.Join(s.Save(s.Config()), t.setAside(path.Base(s.Dir)))
@@ -236,7 +236,7 @@ func (t *tenant) growToGroup(s *stream.Stream, l *meta.Listing) error {
 
 // shrinkToOne ends the group of a stream that has one copy left, which is here, and goes on without it.
 func (t *tenant) shrinkToOne(m *member.Member, l *meta.Listing) error {
-	if err := m.Save(); err != nil { // after a crash nobody looks into the log of the group
+	if err := m.Save(); err != nil { // after a crash the group's log is not read
 		return err
 	}
 	entry, sh, s := *l.Stream, t.engine.shared.Load(), m.Stream
@@ -258,8 +258,8 @@ func (t *tenant) shrinkToOne(m *member.Member, l *meta.Listing) error {
 	return nil
 }
 
-// openCopy makes a new copy of a stream, which its group is to take in, or which takes the place of the
-// one that it had here. change is held.
+// openCopy creates a new copy of a stream, for its group to add or, if belongs is set, to replace
+// the copy that the group had here. change is held.
 func (t *tenant) openCopy(l *meta.Listing, belongs bool) error {
 	dir, err := t.findFolder(l.Settings.Name)
 	if err != nil {
@@ -292,7 +292,7 @@ func (t *tenant) openCopy(l *meta.Listing, belongs bool) error {
 	return err
 }
 
-// listing returns what the list has of a stream, nil if it does not have it.
+// listing returns the list's entry for a stream, nil if there is none.
 func (t *tenant) listing(name string) *meta.Listing {
 	if sh := t.engine.shared.Load(); sh != nil {
 		return sh.streams.Get(t.name, name)
@@ -300,8 +300,8 @@ func (t *tenant) listing(name string) *meta.Listing {
 	return nil
 }
 
-// recoverMember goes on with a copy that was on disk, where the list or its folder says that there
-// are others. change is held.
+// recoverMember reopens a copy from disk when the list or its folder says that the stream is
+// replicated. change is held.
 func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 	switch {
 	case t.engine.shared.Load() == nil:
@@ -315,7 +315,7 @@ func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 	case s.Group != "" && s.Group != l.Group:
 		return t.setAsideCopy(s)
 	case s.Group == "" && l.Holder != t.engine.opts.ServerName:
-		return errTaken // it was a stream of its own, or a copy that somebody has made
+		return errTaken // it was an unreplicated stream, or a folder that somebody copied
 	}
 	s.Copied, s.Identity = true, l.Identity // a store that has never had a message has none on disk
 	if err := s.Open(l.Settings); err != nil {
@@ -345,22 +345,22 @@ var (
 	errUnanswered = errors.New("the other servers that are to have it do not answer") // it serves later
 )
 
-// reopenInterval is after how long a copy is opened anew that could not go on: the disk may be full.
+// reopenInterval is how long to wait before a failed copy is reopened: the disk may be full.
 const reopenInterval = 10 * time.Second
 
-// reopen opens a copy anew, which then gets from others what it lacks.
-func (t *tenant) reopen(s *stream.Stream) {
+// reopenCopy closes and reopens a copy, which then gets what it lacks from the others.
+func (t *tenant) reopenCopy(s *stream.Stream) {
 	t.change.Lock()
 	defer t.change.Unlock()
 	if t.stream(s.Name) != s {
 		return
 	}
-	_ = t.closeStream(s) // what has failed does not close well
+	_ = t.closeStream(s) // a failed copy does not close cleanly
 	t.reopenLater(s, t.recoverStream(s.Dir))
 }
 
-// reopenLater takes a copy offline that could not be opened, if there is a reason, and tries again
-// after reopenInterval.
+// reopenLater takes a copy offline that could not be opened, and tries again after reopenInterval.
+// It does nothing if why is nil or errUnanswered.
 func (t *tenant) reopenLater(s *stream.Stream, why error) {
 	if why == nil || errors.Is(why, errUnanswered) {
 		return
@@ -380,7 +380,7 @@ func (t *tenant) reopenLater(s *stream.Stream, why error) {
 	})
 }
 
-// maintainCopy looks after a copy on this server and, where that leads, after the others.
+// maintainCopy does the periodic work for a copy on this server and, if it leads, for its group.
 func (sh *sharing) maintainCopy(m *member.Member) {
 	s := m.Stream
 	t := sh.engine.tenant(s.Env.Account.Name())
@@ -392,7 +392,7 @@ func (sh *sharing) maintainCopy(m *member.Member) {
 		t.publishLost(m)
 	}
 	if at := m.Failed(); at != nil && time.Since(*at) > reopenInterval {
-		t.reopen(m.Stream)
+		t.reopenCopy(m.Stream)
 		return
 	}
 	if l != nil && m.Leadership().Leads && (l.Former != nil && l.Holder != "" || len(l.Members) < l.Settings.Replicas) {

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// Calls about a stream with several copies are answered by the server that leads it. While nobody
-// does, the first server that has a copy speaks for the stream: it holds the call for a moment, and
-// then says that the stream is not available. [JC-21] [JC-23]
+// Calls about a replicated stream are answered by its leader. While there is none, the first server
+// with a copy answers for the stream: it holds the call for a moment, and then reports that the
+// stream is not available. [JC-21] [JC-23]
 
 // isOursAsCopy is isOurs for such a stream.
 func (r *request) isOursAsCopy(l *meta.Listing) (bool, *api.Error) {
@@ -49,7 +49,7 @@ func (r *request) isOursAsCopy(l *meta.Listing) (bool, *api.Error) {
 	return true, api.ErrClusterNotAvail
 }
 
-// answersFor reports whether this server tells others about a stream that it has.
+// answersFor reports whether this server answers questions about a stream that it has.
 func (sh *sharing) answersFor(t *tenant, s *stream.Stream) bool {
 	m := sh.copies.OfStream(s)
 	if m == nil || m.Leadership().Leads {
@@ -59,8 +59,8 @@ func (sh *sharing) answersFor(t *tenant, s *stream.Stream) bool {
 	return m.Leadership().Leader == "" && l != nil && sh.site.State().AnswersFor(sh.engine.opts.ServerName, l.Members)
 }
 
-// askCopies hands a call that does not name a stream with several copies to the servers that have
-// one: whoever leads it answers. It reports whether that is done, false if this one does.
+// askCopies forwards a call about a replicated stream, which its subject does not name, to the
+// servers with a copy, of which the leader answers. It returns false if this server is that leader.
 func (r *request) askCopies(l *meta.Listing) (bool, *api.Error) {
 	sh := r.engine.shared.Load()
 	if m := sh.copies.OfStream(r.tenant.stream(l.Settings.Name)); m != nil && m.Leadership().Leads {
@@ -89,8 +89,8 @@ func (r *request) askCopies(l *meta.Listing) (bool, *api.Error) {
 	return true, nil
 }
 
-// clusterInfo returns who has a stream. Only servers that share streams name their cluster. [JC-10]
-// [JC-11]
+// clusterInfo describes the servers of a stream. Only servers that share streams name their
+// cluster. [JC-10] [JC-11]
 func (t *tenant) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	e := t.engine
 	sh := e.shared.Load()
@@ -144,8 +144,8 @@ func (t *tenant) replicas(m *member.Member, all bool) []*api.Replica {
 	return t.engine.shared.Load().site.State().Replicas(t.engine.opts.ServerName, m.Copies(), m.Leadership().Leader, all)
 }
 
-// addCluster says who has a consumer: it is led where its stream is, and shows as many copies as it
-// asked for. [JC-50]
+// addCluster adds the cluster information to a consumer's: it has its stream's leader, and shows as
+// many copies as it asked for. [JC-50]
 func (t *tenant) addCluster(s *stream.Stream, i *api.ConsumerInfo) {
 	if t.engine.shared.Load() != nil && i != nil {
 		i.Cluster = t.clusterInfo(s).OfConsumer(s.Config(), i.Config, identity(s))

@@ -14,11 +14,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// Copies are made, moved and removed by changing who the list says shall have them. The group of
-// the stream does the rest, and the stream goes on meanwhile. [JC-32] [JC-38]
+// Copies are created, moved and removed by changing the stream's members in the list. The stream's
+// group does the rest, and the stream keeps serving meanwhile. [JC-32] [JC-38]
 
-// enlistMoved has the list take the next configuration of a stream, with the servers that shall have
-// it then.
+// enlistMoved records the next configuration of a stream in the list, with the servers that should
+// then have it.
 func (t *tenant) enlistMoved(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	l := t.listing(s.Name)
 	if l == nil || l.Settings == nil {
@@ -35,7 +35,7 @@ func (t *tenant) enlistMoved(s *stream.Stream, next *api.StreamConfig) *api.Erro
 	return t.enlistOn(s, l, next, servers, from)
 }
 
-// enlistOn has the list say that servers shall have a stream.
+// enlistOn records in the list which servers should have a stream.
 func (t *tenant) enlistOn(s *stream.Stream, l *meta.Listing, c *api.StreamConfig, servers []string, from *meta.Origin) *api.Error {
 	entry := *l.Stream
 	entry.Members, entry.Origin = servers, from
@@ -44,12 +44,12 @@ func (t *tenant) enlistOn(s *stream.Stream, l *meta.Listing, c *api.StreamConfig
 		if !ok {
 			return errNeedsFolder
 		}
-		// A name of its own: somebody may still have the group that there was before.
+		// Use a new name: some server may still have the stream's previous group.
 		entry.Group, entry.Identity, entry.Holder = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), t.engine.opts.ServerName
 	}
 	sh := t.engine.shared.Load()
 	err := sh.list.Enlist(t.name, &entry, c, false)
-	if err == nil { // the answer, and the next call, go by it
+	if err == nil { // the answer and the next call depend on the new listing
 		sh.streams.AwaitChanged(meta.Key{Account: t.name, Stream: s.Name}, l)
 	}
 	return err
@@ -116,7 +116,7 @@ func removePeer(r *request, a *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// moveTo has other servers get a stream, whose configuration stays. t.change is held.
+// moveTo moves a stream to other servers without changing its configuration. t.change is held.
 func (t *tenant) moveTo(s **stream.Stream, l *meta.Listing, servers []string) *api.Error {
 	from := &meta.Origin{Members: l.Members, Placement: l.Settings.Placement}
 	return t.retryOnDisk(s, func() *api.Error { return t.enlistOn(*s, l, (*s).Config(), servers, from) })
@@ -153,7 +153,7 @@ func moveStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	return s.Describe(&a.StreamInfo, nil, nil)
 }
 
-// cancelMove answers a call that has a stream stay where it was before it was moved. [JC-39]
+// cancelMove answers a call that returns a moving stream to where it was. [JC-39]
 func cancelMove(r *request, a *api.StreamCreateResponse) *api.Error {
 	if r.engine.shared.Load() == nil {
 		return api.ErrClusterRequired
@@ -184,7 +184,7 @@ func cancelMove(r *request, a *api.StreamCreateResponse) *api.Error {
 	return err
 }
 
-// stepDownList answers a call that has another server lead the list of streams. [JC-63]
+// stepDownList answers a call that hands the leadership of the list to another server. [JC-63]
 func stepDownList(r *request, a *api.SuccessResponse) *api.Error {
 	var q api.StepDownRequest
 	if err := api.DecodeOptional(r.payload, &q, true); err != nil {
@@ -207,8 +207,8 @@ func removeServer(r *request, a *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// evacuateServer answers a call that has other servers get all copies of one, which stays in the system.
-// The leader of each stream is asked to move it. [JC-37]
+// evacuateServer answers a call that moves all copies off a server, which stays in the system. The
+// leader of each stream is asked to move it. [JC-37]
 func evacuateServer(r *request, a *api.SuccessResponse) *api.Error {
 	q, err := api.ParsePeerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
@@ -221,15 +221,15 @@ func evacuateServer(r *request, a *api.SuccessResponse) *api.Error {
 	for k, l := range sh.streams.All() {
 		if slices.ContainsFunc(l.Members, cluster.MatchServer(q)) {
 			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
-			sh.tellHolders(r.publish, l, &forwarded{Account: k.Account, Subject: subject, Payload: r.payload, handover: handover{Chosen: l.Group == ""}})
+			sh.forwardToHolders(r.publish, l, &forwarded{Account: k.Account, Subject: subject, Payload: r.payload, handover: handover{Chosen: l.Group == ""}})
 		}
 	}
 	a.Success = true
 	return nil
 }
 
-// tellHolders hands a call that needs no answer to the servers that have a stream.
-func (sh *sharing) tellHolders(p *core.Publisher, l *meta.Listing, f *forwarded) {
+// forwardToHolders forwards a call that needs no answer to the servers that have a stream.
+func (sh *sharing) forwardToHolders(p *core.Publisher, l *meta.Listing, f *forwarded) {
 	for _, server := range l.Members {
 		if server == sh.engine.opts.ServerName {
 			sh.serve(p, f)

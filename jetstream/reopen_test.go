@@ -29,7 +29,7 @@ func TestReopenOnFullDisk(t *testing.T) {
 		tenant := b.engine.tenantList()[0]
 		fail := func() {
 			full.Store(true)
-			tenant.reopen(tenant.stream("S"))
+			tenant.reopenCopy(tenant.stream("S"))
 			if tenant.stream("S") != nil || tenant.offlineReason("S") == "" {
 				t.Fatal("the stream is opened on a full disk")
 			}

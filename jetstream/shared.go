@@ -23,10 +23,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// Where cluster_size is set, all servers of a system serve streams, and keep one list of
-// them (jetstream/cluster). Each stream is on one server. Whoever leads the list says where a
-// new one goes and that no two have a name or subject in common; the server that has it does
-// the rest.
+// If cluster_size is set, all servers of a system serve streams and keep one list of them
+// (jetstream/cluster). The leader of the list decides where a new stream goes, and checks that no
+// two streams have a name or subject in common; the servers that have the stream do the rest.
 
 // sharing is this server's part in that.
 type sharing struct {
@@ -48,7 +47,7 @@ type sharing struct {
 
 	elsewhere  peers.StoredElsewhere
 	held       atomic.Bool  // see holdsStreams
-	opening    atomic.Bool  // what was held back: new copies wait for it
+	opening    atomic.Bool  // held streams are not open yet: new copies wait
 	caughtUp   atomic.Bool  // see healthPatience
 	draining   atomic.Bool  // in lame duck mode
 	heldCalls  atomic.Int64 // calls that wait for a leader
@@ -104,7 +103,7 @@ func (e *Engine) startSharing() error {
 	return nil
 }
 
-// leaveServers leaves the other servers. Nobody asks them anything any more.
+// leaveServers hands over what this server leads and leaves the others. No calls are sent afterwards.
 func (sh *sharing) leaveServers() {
 	sh.copies.HandOver()
 	if err := sh.site.Close(); err != nil {
@@ -130,7 +129,7 @@ func (sh *sharing) describePlace() cluster.Place {
 	return p
 }
 
-// answerCall does what another server asks.
+// answerCall handles another server's call.
 func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error) {
 	switch c.What {
 	case callServe:
@@ -141,7 +140,7 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 	case registrar.CallList, registrar.CallUnlist:
 		return nil, sh.list.Answer(c)
 	case callDescribe:
-		return answerWith(c, func(q *describeQuestion) (any, *api.Error) { return sh.describe(q), nil })
+		return answerWith(c, func(q *describeQuestion) (any, *api.Error) { return sh.describeStreams(q), nil })
 	case peers.CallUsage:
 		return answerWith(c, func(account *string) (any, *api.Error) { return sh.usage(*account), nil })
 	case regroup.Call:
@@ -152,7 +151,7 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 	return nil, api.ErrBadRequest
 }
 
-// answerWith answers a call by a function that needs its body.
+// answerWith decodes the body of a call and passes it to answer.
 func answerWith[Q any](c *peers.Call, answer func(q *Q) (any, *api.Error)) (any, *api.Error) {
 	q := new(Q)
 	if err := c.Read(q); err != nil {
@@ -161,8 +160,8 @@ func answerWith[Q any](c *peers.Call, answer func(q *Q) (any, *api.Error)) (any,
 	return answer(q)
 }
 
-// enlist has the list say that a stream is here, with a configuration. It is refused if that
-// has anything in common with another one. A server that is alone has no list.
+// enlist records in the list that a stream is here, with a configuration. It is refused if another
+// stream has the same name or a subject in common. A standalone server has no list.
 func (t *tenant) enlist(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	sh := t.engine.shared.Load()
 	if sh == nil {
@@ -171,7 +170,7 @@ func (t *tenant) enlist(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	entry, offered := meta.Stream{ID: identity(s), Members: []string{t.engine.opts.ServerName}, Created: s.Created}, true
 	if l := sh.streams.Live(t.name, s.Name); l != nil && l.ID == entry.ID {
 		entry, offered = *l.Stream, false
-	} else if m := t.member(s); m != nil { // the list is another one
+	} else if m := t.member(s); m != nil { // the list has been replaced
 		entry.Group, entry.Identity = m.Group(), s.Messages.(*file.Store).Identity()
 		for _, c := range m.Copies() {
 			entry.Members = append(entry.Members, c.Server)
@@ -182,11 +181,11 @@ func (t *tenant) enlist(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	return sh.list.Enlist(t.name, &entry, c, offered)
 }
 
-// offerInterval is how often a server looks whether the list has all its streams.
+// offerInterval is how often a server checks that the list has all its streams.
 const offerInterval = time.Second
 
-// upkeep has the list know of all streams that are here, and removes those that were deleted
-// while this server was away.
+// upkeep offers this server's streams to the list, and removes those that were deleted while this
+// server was away.
 func (sh *sharing) upkeep() {
 	tick := time.NewTicker(offerInterval)
 	defer tick.Stop()
@@ -226,8 +225,8 @@ func (sh *sharing) upkeep() {
 	}
 }
 
-// offerStream has the list know of a stream that it does not have. If it refuses that, the stream is
-// not served.
+// offerStream adds a stream to the list if it is missing there. If the list refuses it, the stream
+// is taken offline.
 func (sh *sharing) offerStream(s *stream.Stream) {
 	account := s.Env.Account.Name()
 	t := sh.engine.tenant(account)
@@ -248,20 +247,20 @@ func (sh *sharing) offerStream(s *stream.Stream) {
 	}
 	err := t.enlist(s, s.Config())
 	if err == nil || !err.IsTaken() {
-		return // it is there, or offered again
+		return // it is listed, or will be offered again
 	}
 	t.takeOffline(s.Name, errors.Join(errTaken, t.closeStream(s)))
 }
 
-// isInMemory reports whether the list has a stream here that is in memory alone.
+// isInMemory reports whether the list has a stream as being on this server, in memory only.
 func (sh *sharing) isInMemory(k meta.Key) bool {
 	l := sh.streams.Live(k.Account, k.Stream)
 	return l != nil && l.Group == "" && l.Settings.Storage == api.MemoryStorage && slices.Contains(l.Members, sh.engine.opts.ServerName)
 }
 
-// renewInMemory makes a stream in memory anew, and empty, if it has ended with this server: its name would
-// stay taken otherwise. One of interest is deleted instead, since its consumers have ended too, and
-// what is published without them would be lost. It reports whether there is no more to do.
+// renewInMemory recreates, empty, a memory stream that was lost when this server stopped: its name
+// would stay taken otherwise. A stream with interest retention is deleted instead, since its consumers
+// are lost too and what is published without them would be dropped. It reports whether it is finished.
 func (sh *sharing) renewInMemory(k meta.Key) bool {
 	t := sh.engine.tenant(k.Account)
 	if t == nil || sh.holdsStreams() {
@@ -303,8 +302,8 @@ var errTaken = errors.New("another server of this system has a stream with the s
 // sharesStreams reports whether this server has streams together with others.
 func (e *Engine) sharesStreams() bool { return e.opts.ClusterSize > 0 || e.opts.CountServers != nil }
 
-// listUnlisted has the list know of a stream before it is served, if it is in use and does not have it: of
-// several servers that have taken over copies of one stream, one serves it.
+// listUnlisted adds a stream to the list before it is served, if the list is in use and lacks it.
+// So of several servers that have taken over copies of one stream, only one serves it.
 func (t *tenant) listUnlisted(s *stream.Stream) error {
 	sh := t.engine.shared.Load()
 	if sh == nil || t.listing(s.Name) != nil {
@@ -319,12 +318,12 @@ func (t *tenant) listUnlisted(s *stream.Stream) error {
 	return nil
 }
 
-// holdsStreams reports whether this server keeps its streams back. One that has stood by for another
-// may have streams of the same names, and those of the other one count: it waits for them.
+// holdsStreams reports whether this server holds its streams back. A former standby may have
+// streams with the same names as the server it stood by for, whose streams win: it waits for them.
 func (sh *sharing) holdsStreams() bool { return sh.held.Load() }
 
-// serveHeldStreams serves streams that were kept back, when there is a list, and it has those of the server
-// that led, if one did.
+// serveHeldStreams serves the streams that were held back, once there is a list and it has the
+// streams of the former leader, if there was one.
 func (sh *sharing) serveHeldStreams(leader string) {
 	e := sh.engine
 	if !sh.site.AwaitList(leader, sh.stop) {

@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// Every server with streams hears every call of the API, and exactly one answers: about a
-// stream the server that has it, and for all the rest whoever leads the list. [JC-20] [JC-21]
+// Every server with streams receives every API call, and exactly one answers: the server that has
+// the stream for a call about a stream, and the leader of the list for all others. [JC-20] [JC-21]
 
 // streamToken returns the name of the stream that a call is about, "" for one about the
 // account.
@@ -79,8 +79,8 @@ func (r *request) isOurs() (bool, *api.Error) {
 // maxHeld bounds the calls that wait for a leader.
 const maxHeld = 1000
 
-// holdCall keeps a call until there is a leader again, of the list or of a stream, and reports whether
-// it does: not for ever, not for too many, and not where there has been none for long.
+// holdCall keeps a call until the list or the stream has a leader again, and reports whether it did.
+// The wait and the number of held calls are bounded, and nothing is held after long without a leader.
 func (sh *sharing) holdCall(r *request, since time.Time, find func() (server string, known bool)) bool {
 	if r.held || time.Since(since) > registrar.ElectionPatience || sh.heldCalls.Load() >= maxHeld {
 		return false
@@ -107,8 +107,8 @@ func (sh *sharing) holdCall(r *request, since time.Time, find func() (server str
 	return true
 }
 
-// isOursInstead reports whether this server answers for another one that has the stream: whoever
-// leads does while that is away. [JC-49]
+// isOursInstead reports whether this server answers in place of the server that has the stream. The
+// leader of the list does so while that server is away. [JC-49]
 func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Error) {
 	switch {
 	case !st.Leads || st.IsPresent(server):
@@ -121,8 +121,8 @@ func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Er
 	return true, api.ErrStreamOffline
 }
 
-// placeStream has the server that is to have a new stream make it. It reports whether that is done:
-// false if it is this one. [JC-30]
+// placeStream chooses the server for a new stream and forwards the call to it. It returns false if
+// this server is to create the stream. [JC-30]
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	sh := r.engine.shared.Load()
 	if sh == nil || r.Chosen || r.About != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
@@ -149,7 +149,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	return true, r.forward(r.Servers[0], handover{Chosen: true, Servers: r.Servers})
 }
 
-// cluster returns the one that the client is in.
+// cluster returns the cluster that the client is in.
 func (r *request) cluster() string {
 	var i struct {
 		Cluster string `json:"cluster"`
@@ -180,8 +180,8 @@ type describeQuestion struct {
 	Streams []string `json:"streams"`
 }
 
-// describe returns what a listing shows of streams that this server answers for.
-func (sh *sharing) describe(q *describeQuestion) (list []*api.StreamInfo) {
+// describeStreams returns what a listing shows of streams that this server answers for.
+func (sh *sharing) describeStreams(q *describeQuestion) (list []*api.StreamInfo) {
 	t := sh.engine.tenant(q.Account)
 	if t == nil {
 		return nil
@@ -227,7 +227,7 @@ func (t *tenant) listAll(names []string) (list []*api.StreamInfo, missing []stri
 		return list, nil
 	}
 	q := &describeQuestion{t.name, names}
-	list = sh.describe(q)
+	list = sh.describeStreams(q)
 	var mu sync.Mutex
 	sh.peers.AskAll(sh.site.State().Others(sh.engine.opts.ServerName), func(server string) error {
 		var part []*api.StreamInfo

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
-// leaderPatience is how long the list of streams may have no leader, or a copy be behind, until that is a problem.
+// leaderPatience is how long the list may lack a leader, or a copy lag, before that is a health problem.
 const leaderPatience = 5 * time.Second
 
 // Site returns this server's part in the list of streams, nil if it shares none.
@@ -22,7 +22,7 @@ func (e *Engine) Site() *cluster.Site {
 	return nil
 }
 
-// metaGroup returns who keeps the list of streams, nil for a server that shares none. [JC-100]
+// metaGroup describes the group that keeps the list of streams, nil for a server that shares none. [JC-100]
 func (e *Engine) metaGroup() *api.MetaGroup {
 	sh := e.shared.Load()
 	if sh == nil {
@@ -55,8 +55,8 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}
 }
 
-// healthPatience returns how long something may be amiss before /healthz says so. After a start that is no
-// time at all, until everything was current once: a rolling upgrade waits for that. [JC-96]
+// healthPatience returns how long a problem may last before /healthz reports it. After a start it
+// is zero until everything has been current once: a rolling upgrade waits for that. [JC-96]
 func (sh *sharing) healthPatience() time.Duration {
 	if !sh.caughtUp.Load() {
 		return 0

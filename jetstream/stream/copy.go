@@ -20,21 +20,21 @@ import (
 type Copy struct {
 	stream *Stream
 
-	// Of a copy that shows its state to another one.
+	// Used while sending the state to another copy.
 	source replica.Source
 	first  []byte       // the first part of what the store has
-	notes  []entry.Note // and what else there is
+	notes  []entry.Note // the state that is not in the store
 
-	compared uint64 // behind which entry others compared theirs with it
+	compared uint64 // the entry at which the others last compared themselves with this copy
 
-	// Of one that is given it.
+	// Used while receiving the state.
 	target replica.Target
-	begun  bool // with what the store has
+	begun  bool // the store's part of the state has begun
 }
 
-// Share makes an open stream a copy of its group, which agrees on what the one that leads
-// changes. It follows until Lead is called. fail is called by a copy
-// that leads and cannot store what it has done: another one has to lead.
+// Share makes an open stream a copy in its group, which agrees on the leader's changes. The stream
+// follows until Lead is called. fail is called if the copy leads and cannot store its changes:
+// another copy must then lead.
 func (s *Stream) Share(group entry.Proposer, fail func(error)) (*Copy, error) {
 	err := s.stopLeading(s.commitChanges)
 	s.log, s.events, s.giveUp = entry.Group{Messages: s.Messages.(*file.Store), Proposer: group}, queue.New[func()](maxEvents), fail
@@ -51,11 +51,11 @@ func (s *Stream) SaveGroup(group string) error {
 	return errors.Join(gone, err)
 }
 
-// maxEvents bounds what a group has told and the stream has not heard.
+// maxEvents bounds the events that a group has queued for its stream.
 const maxEvents = 1 << 20
 
-// RunBetweenTurns has a stream with copies do something between its turns, before anything that clients
-// want. It reports whether there was room. With later, who calls it calls Work or Notify soon.
+// RunBetweenTurns queues do to run between the turns of a replicated stream, before any work for
+// clients. It reports whether there was room. If later is set, the caller calls Work or Notify soon.
 func (s *Stream) RunBetweenTurns(later bool, do func()) bool {
 	if later {
 		return s.events.PushQuietly(do)
@@ -64,19 +64,19 @@ func (s *Stream) RunBetweenTurns(later bool, do func()) bool {
 	return s.events.Push(do)
 }
 
-// Notify has the stream's goroutine look for what there is to do.
+// Notify wakes the stream's goroutine.
 func (s *Stream) Notify() { s.inbox.signal() }
 
 // Applied returns the index of the last entry that is in the copy.
 func (c *Copy) Applied() uint64 { return c.stream.Messages.State().Applied }
 
-// Mark is how far a copy is: when it is saved, the log of its group may forget what led there.
+// Mark is the position of a copy. Once it is saved, the group's log may be cut up to there.
 type Mark struct {
 	Index uint64
 	ids   dedupe.Saved
 }
 
-// Mark returns how far the copy is. A leader has applied more, which others have not agreed to.
+// Mark returns the agreed position of the copy. A leader may have applied more than that.
 func (c *Copy) Mark() Mark {
 	s := c.stream
 	m := Mark{Index: c.Applied(), ids: dedupe.Saved{Seq: s.Messages.State().LastSeq}}
@@ -110,8 +110,8 @@ func (c *Copy) Redo(index uint64, text []byte) error {
 	return c.stream.redo(index, text)
 }
 
-// Recall takes the ids of messages out of an entry that is in the copy already: what was saved of
-// them may be older, and the messages themselves may be gone.
+// Recall restores the message ids from an entry that the copy has already applied: the saved ids
+// may be older, and the messages themselves may be gone.
 func (c *Copy) Recall(text []byte) error {
 	notes, changes, err := entry.Parse(text)
 	came := idsIn(notes)
@@ -126,7 +126,7 @@ func (c *Copy) Recall(text []byte) error {
 // proposes what there was no room for.
 func (c *Copy) Release(index uint64) error { return c.stream.release(index) }
 
-// Compare has the others compare their copies with this one, if it leads and has changed since.
+// Compare asks the others to compare their copies with this one, if it leads and has changed since.
 func (c *Copy) Compare() {
 	if s := c.stream; s.isLeading() && s.Messages.State().LastSeq > 0 && c.Applied() > c.compared {
 		c.compared = c.Applied() + 1
@@ -134,7 +134,7 @@ func (c *Copy) Compare() {
 	}
 }
 
-// Lead has the stream lead: it serves, and its consumers deliver.
+// Lead makes this copy the leader: the stream serves, and its consumers deliver.
 func (c *Copy) Lead() error {
 	s := c.stream
 	s.unsubscribe()
@@ -147,7 +147,7 @@ func (c *Copy) Lead() error {
 	return nil
 }
 
-// HandOver calls next, which has another copy lead, when the others know of everything that was
+// HandOver calls next, which transfers the leadership, once the others know of everything that was
 // delivered. Nothing is delivered after that, unless this copy goes on leading.
 func (c *Copy) HandOver(next func() error) {
 	s := c.stream
@@ -161,7 +161,7 @@ func (c *Copy) HandOver(next func() error) {
 	}
 }
 
-// AnswerDirect has a copy that follows answer direct gets, which goes on when its leader is gone.
+// AnswerDirect lets a follower answer direct gets, which it keeps doing when its leader is gone.
 func (c *Copy) AnswerDirect() error {
 	s := c.stream
 	s.subsMu.Lock()
@@ -174,7 +174,7 @@ func (c *Copy) AnswerDirect() error {
 	return err
 }
 
-// Confirm is called when this copy still led after it had asked a question (entry.Log).
+// Confirm is called when the group has confirmed this leader for a question (entry.Log).
 func (c *Copy) Confirm(question uint64) {
 	if s := c.stream; s.isLeading() {
 		s.confirmed = question
@@ -183,7 +183,7 @@ func (c *Copy) Confirm(question uint64) {
 }
 
 // AwaitAgreed returns when all that can be read from the stream now is agreed on. It does not wait
-// where there are no copies, and nothing is under way.
+// if the stream is not replicated, or if nothing is under way.
 func (s *Stream) AwaitAgreed() error {
 	if s.events == nil || s.Messages.State().Applied <= s.agreedIndex.Load() {
 		return nil
@@ -191,7 +191,7 @@ func (s *Stream) AwaitAgreed() error {
 	return s.RunThen(func() {}, nil)
 }
 
-// Follow has the stream take back what was not agreed on, and follow.
+// Follow rolls back what was not agreed on, and makes this copy a follower.
 func (c *Copy) Follow() error {
 	if !c.stream.isLeading() {
 		return nil
@@ -202,9 +202,9 @@ func (c *Copy) Follow() error {
 // A part of the state of a stream is
 //
 //	'n' | where the next notes begin, 0 for no more | an entry with notes only
-//	's' | what jetstream/replica tells of the store
+//	's' | a part of the store's state, from jetstream/replica
 //
-// and a question for one the same letter, with where the notes begin or what jetstream/replica asks.
+// and a request for one is the same letter, then where the notes begin or jetstream/replica's question.
 const (
 	partNotes = 'n'
 	partStore = 's'
@@ -222,13 +222,13 @@ func (c *Copy) State(index uint64, ask []byte) (part []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		return c.showNotes(0)
+		return c.packNotes(0)
 	case ask[0] == partNotes:
 		from, n := binary.Uvarint(ask[1:])
 		if n <= 0 || from > uint64(len(c.notes)) {
 			return nil, entry.ErrMalformed
 		}
-		return c.showNotes(int(from))
+		return c.packNotes(int(from))
 	case len(ask) == 1:
 		return append([]byte{partStore}, c.first...), nil
 	}
@@ -236,8 +236,8 @@ func (c *Copy) State(index uint64, ask []byte) (part []byte, err error) {
 	return append([]byte{partStore}, part...), err
 }
 
-// showNotes returns a part with notes.
-func (c *Copy) showNotes(from int) ([]byte, error) {
+// packNotes returns a part with notes.
+func (c *Copy) packNotes(from int) ([]byte, error) {
 	text, next, err := entry.Pack(c.notes, from)
 	return append(binary.AppendUvarint([]byte{partNotes}, uint64(next)), text...), err
 }
@@ -276,7 +276,7 @@ func (c *Copy) Install(index uint64, part []byte, first bool) (ask []byte, err e
 		return nil, entry.ErrMalformed
 	}
 	if part[0] == partNotes {
-		return c.takeNotes(part[1:])
+		return c.installNotes(part[1:])
 	}
 	ask, err = c.target.Install(s.Messages.(*file.Store), index, part[1:], !c.begun, func(*store.Record) {})
 	c.begun = true
@@ -287,8 +287,8 @@ func (c *Copy) Install(index uint64, part []byte, first bool) (ask []byte, err e
 	return nil, s.Messages.Sync()
 }
 
-// takeNotes takes a part with notes.
-func (c *Copy) takeNotes(part []byte) (ask []byte, err error) {
+// installNotes installs a part with notes.
+func (c *Copy) installNotes(part []byte) (ask []byte, err error) {
 	s := c.stream
 	next, n := binary.Uvarint(part)
 	if n <= 0 {
