@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/logtest"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -37,7 +38,7 @@ func StartEmbedded(t testing.TB, config string) Server {
 	if e.srv, err = server.NewServer(opts); err != nil {
 		t.Fatalf("new server: %v", err)
 	}
-	e.srv.SetLogger(testLog{e.log}, false, false)
+	e.srv.SetLogger(newLogger(e.log), false, false)
 	e.srv.Start()
 	go func() {
 		defer close(e.done)
@@ -112,17 +113,11 @@ func InProcess(srv Server) (nats.Option, bool) {
 	return nats.InProcessServer(e.srv), true
 }
 
-// testLog keeps a server's log for the test that fails.
-type testLog struct{ *logBuffer }
-
-func (l testLog) line(level, format string, v []any) {
-	// A buffer takes everything.
-	_, _ = fmt.Fprintf(l, "[%s] %s\n", level, strings.TrimRight(fmt.Sprintf(format, v...), "\n"))
+// newLogger returns a logger that writes each line to buf with its level in brackets, as the
+// binary does. Tests read buf, which unlike a logtest.Log never drops lines.
+func newLogger(buf *logBuffer) *logtest.Log {
+	return &logtest.Log{Also: func(line string) {
+		level, text, _ := strings.Cut(line, " ")
+		_, _ = fmt.Fprintf(buf, "[%s] %s\n", level, strings.TrimRight(text, "\n")) // a buffer takes everything
+	}}
 }
-
-func (l testLog) Noticef(format string, v ...any) { l.line("INF", format, v) }
-func (l testLog) Warnf(format string, v ...any)   { l.line("WRN", format, v) }
-func (l testLog) Errorf(format string, v ...any)  { l.line("ERR", format, v) }
-func (l testLog) Fatalf(format string, v ...any)  { l.line("FTL", format, v) }
-func (l testLog) Debugf(format string, v ...any)  { l.line("DBG", format, v) }
-func (l testLog) Tracef(format string, v ...any)  { l.line("TRC", format, v) }
