@@ -166,7 +166,7 @@ func (sh *sharing) followList(k meta.Key) {
 	if s == nil && belongs && l.Holder != own {
 		err = sh.regroup.SetAside(k)
 	}
-	if why := t.offlineReason(k.Stream); why != "" {
+	if why := t.offlineReason(k.Stream); why != "" && err == nil {
 		if !belongs || why != errTaken.Error() {
 			return
 		}

@@ -158,13 +158,13 @@ func cancelMove(r *request, a *api.StreamCreateResponse) *api.Error {
 	if r.engine.shared.Load() == nil {
 		return api.ErrClusterRequired
 	}
+	t := r.tenant
+	t.change.Lock() // a stream that begins or ends its group is closed for a moment
+	defer t.change.Unlock()
 	s, err := r.stream(len(r.tokens) - 1)
 	if err != nil {
 		return err
 	}
-	t := r.tenant
-	t.change.Lock()
-	defer t.change.Unlock()
 	l := t.listing(s.Name)
 	if l == nil || l.Origin == nil || !t.isMoving(s, l) {
 		return api.ErrStreamReconfigureNotInProgress

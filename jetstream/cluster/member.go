@@ -24,7 +24,7 @@ type Member struct {
 	Founder string `json:"founder,omitempty"`
 	// Leaving is set when it shuts down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// Compares is set if its copies can be compared: versions before 70eb4b4 do not understand that.
+	// Compares is set if its copies can be compared: earlier versions do not understand that.
 	Compares bool `json:"compares,omitempty"`
 	// Level is the version of the protocol that its groups understand.
 	Level int `json:"level,omitempty"`

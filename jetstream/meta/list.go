@@ -138,8 +138,11 @@ func (l *List) loadAll() error {
 
 func parseChange(r *store.Record) (c change, err error) {
 	k, ok := parseKey(r.Subject)
+	if !ok {
+		return c, fmt.Errorf("read the list of streams: %q at %d is not the name of a stream", r.Subject, r.Seq)
+	}
 	s := new(Stream)
-	if err := json.Unmarshal(r.Payload, s); err != nil || !ok {
+	if err := json.Unmarshal(r.Payload, s); err != nil {
 		return c, fmt.Errorf("read the list of streams: %q at %d is no stream: %w", r.Subject, r.Seq, err)
 	}
 	return change{k, s}, nil

@@ -16,6 +16,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -71,7 +72,7 @@ type Peers struct {
 	groupPublisher *core.Publisher // used by SendGroups
 
 	mu      sync.Mutex // guards the fields below
-	last    uint64
+	last    uint64     // ID of a call; it starts at random, so that no late answer from before a restart matches
 	waiting map[uint64]chan *answer
 }
 
@@ -107,7 +108,7 @@ type answer struct {
 func New(opt Options) *Peers {
 	return &Peers{
 		opt: opt, outbox: queue.New[outgoing](maxOutbox), inbox: make(chan *Call, maxCalls), stop: make(chan struct{}),
-		waiting: make(map[uint64]chan *answer), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
+		last: uint64(rand.Uint32()) << 16, waiting: make(map[uint64]chan *answer), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
 	}
 }
 
