@@ -161,6 +161,14 @@ func TestKilledWhileErasing(t *testing.T) {
 	}
 }
 
+// Nor is it when a purge in the same batch would have removed the message, too.
+func TestKilledWhileErasingBeforeAPurge(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 1798229731)
+	if _, err := killOnce(1798229731, SyncInterval); err != nil {
+		t.Error(err)
+	}
+}
+
 func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 	rng := rand.New(rand.NewPCG(seed, 17))
 	disk := vfs.NewMem()

@@ -17,8 +17,11 @@ func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
 	s := r.s
 	r.replayed = r.replayed || len(sc.Frames) > 0
 	g.kept = g.kept || len(sc.Damage) > 0
-	damage := sc.Damage
-	for _, f := range sc.Frames {
+	damage, erasedTo := sc.Damage, 0
+	for i, f := range sc.Frames {
+		if f.Kind == format.KindPurge && i >= erasedTo {
+			erasedTo = i + r.eraseFirst(sc.Frames[i:])
+		}
 		for len(damage) > 0 && damage[0].Off < f.Off {
 			r.openHole(g, damage[0], name)
 			damage = damage[1:]
@@ -33,6 +36,20 @@ func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
 	}
 	s.behind += g.end - from
 	s.logged += g.end - from
+}
+
+// eraseFirst replays the erasures at the end of a batch before its purges, which would take a message that a
+// kill has left half blanked for a damaged one. It returns how many frames are left of the batch.
+func (r *recoverer) eraseFirst(frames []format.Found) (n int) {
+	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
+		if f := frames[n]; f.Kind == format.KindErase {
+			v, ok := format.ParseVoid(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
+			if ok && v.Seq < r.s.next && !r.suspect.Has(v.Seq) {
+				r.replayErase(&v) // which does nothing the second time
+			}
+		}
+	}
+	return n
 }
 
 // openHole puts a damaged region on record. Which sequences it held is known from an
