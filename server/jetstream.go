@@ -301,7 +301,7 @@ func (s *Server) startJetStream(opts *Options) error {
 	if err := s.jetstream.Load().Start(); err != nil {
 		return err
 	}
-	sync := "always: acknowledged messages are on stable storage (tests are faster with sync_interval: 2m)"
+	sync := `always: acknowledged messages are on stable storage (tests are faster with sync_interval: "2m")`
 	if !syncsAlways(opts) {
 		sync = opts.SyncInterval.String() + ": a power cut may lose what was acknowledged since"
 	}
