@@ -46,7 +46,7 @@ func startTrio(t *testing.T, syncInterval string) *trio {
 		x.configs[i] = fmt.Sprintf(`
 			server_name: N%d
 			listen: %q
-			jetstream { store_dir: %q, sync_interval: %s }
+			jetstream { store_dir: %q, sync_interval: %q }
 			cluster { name: C, listen: %q, advertise: %q, routes: ["nats://%s"] }
 			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, clients[i], x.dirs[i], syncInterval, routes[i], cables[i], strings.Join(cables[:], `", "nats://`))
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
@@ -231,8 +231,6 @@ func TestEmptyCopyOutlivesKill(t *testing.T) {
 	harness.Kill(t, x.servers[(founder+1)%3])
 	x.progress("with its copy")
 	stop()
-	if _, line, found := strings.Cut(x.servers[founder].Log(), "cannot go on"); found {
-		t.Errorf("the copy cannot go on%.200s", line)
-	}
+	x.expectNoCopyFailed()
 	x.audit()
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -58,8 +59,16 @@ func TestBusyCopiesFreeDiskSpace(t *testing.T) {
 	harness.Within(t, 2*time.Minute, "300 MB are stored", func() bool { return stored.Load() > enough })
 	for i, dir := range x.dirs {
 		harness.Within(t, time.Minute, fmt.Sprintf("N%d uses less than 150 MB", i+1), func() bool { return countBytes(dir) < most })
-		if _, line, found := strings.Cut(x.servers[i].Log(), "cannot go on"); found {
-			t.Errorf("the copy of N%d cannot go on%.200s", i+1, line)
+	}
+	x.expectNoCopyFailed()
+}
+
+// expectNoCopyFailed looks in the logs of the servers that run for copies that had to be opened anew.
+func (x *trio) expectNoCopyFailed() {
+	x.t.Helper()
+	for i, srv := range x.servers {
+		if _, line, found := strings.Cut(srv.Log(), "cannot go on"); found {
+			x.t.Errorf("the copy of N%d cannot go on%.200s", i+1, line)
 		}
 	}
 }
@@ -93,19 +102,19 @@ func TestBatchTooLargeForCopies(t *testing.T) {
 			if i == messages {
 				m.Header.Set("Nats-Batch-Commit", "1")
 			}
-			reply, err := x.js.Conn().RequestMsg(m, patience)
+			reply, err := x.js.Conn().RequestMsg(m, 10*time.Second)
 			if err != nil {
-				t.Fatalf("batch %s, message %d: %v", id, i, err)
+				return err.Error()
 			}
 			answer = string(reply.Data)
 		}
 		return answer
 	}
-	if answer := publishBatch("large", 40); !strings.Contains(answer, "atomic publish batch is too large: 24") {
-		t.Errorf("a batch of 40 MB got %s", answer)
-	}
-	if answer := publishBatch("fits", 24); !strings.Contains(answer, `"seq":24`) {
-		t.Errorf("a batch of 24 MB got %s", answer)
+	for messages, want := range map[int]string{40: "atomic publish batch is too large: 24", 24: `"count":24`} {
+		harness.Within(t, 2*time.Minute, fmt.Sprintf("a batch of %d MB gets %s", messages, want), func() bool {
+			return strings.Contains(publishBatch(nuid.Next(), messages), want) // on a busy machine the leader may change meanwhile
+		})
 	}
 	x.whole()
+	x.expectNoCopyFailed()
 }

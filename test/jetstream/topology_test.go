@@ -164,8 +164,19 @@ func usesStream(ctx context.Context, t *testing.T, js jetstream.JetStream, name 
 	if info := must[*jetstream.ConsumerInfo](t)(c.Info(ctx)); info.AckFloor.Consumer != n || info.NumAckPending != 0 {
 		t.Errorf("after all acknowledgements: %+v", info)
 	}
-	all := must[jetstream.Consumer](t)(s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{}))
-	for i, m := range fetch(t, all, n) {
+	// The answer that a consumer is made and the interest in its pulls may reach a far cluster by different ways.
+	all := eventually(t, "an ordered consumer is known", func() (list []jetstream.Msg, err error) {
+		ordered := must[jetstream.Consumer](t)(s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{}))
+		batch := must[jetstream.MessageBatch](t)(ordered.Fetch(n, jetstream.FetchMaxWait(patience)))
+		for m := range batch.Messages() {
+			list = append(list, m)
+		}
+		return list, batch.Error()
+	})
+	if len(all) != n {
+		t.Errorf("an ordered consumer has %d messages", len(all))
+	}
+	for i, m := range all {
 		check(t, checkMessage(m, fmt.Sprintf("%s.%d", name, i), fmt.Sprint(i)))
 	}
 	if m := must[*jetstream.RawStreamMsg](t)(s.GetLastMsgForSubject(ctx, name+".7")); string(m.Data) != "7" {
