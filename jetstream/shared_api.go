@@ -52,6 +52,11 @@ func (r *request) isOurs() (bool, *api.Error) {
 			return r.isOursInstead(st, l.Members[0])
 		}
 		s := r.tenant.stream(name)
+		if s == nil && l != nil && l.Settings != nil { // it may be closed for a moment, as when it ends its group
+			r.tenant.change.Lock()
+			s = r.tenant.stream(name)
+			r.tenant.change.Unlock()
+		}
 		if m := sh.copies.OfStream(s); l == nil && m != nil && !m.Leadership().Leads { // this server lacks the list for a moment
 			if s = nil; m.Leadership().Leader != "" {
 				return false, nil

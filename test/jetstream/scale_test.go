@@ -113,10 +113,11 @@ func (s *sharedCluster) scale(config jetstream.StreamConfig, copies int) []strin
 func (s *sharedCluster) takeNext(stream, consumer string, seq uint64) {
 	s.t.Helper()
 	_, js := s.client()
-	c, err := js.Consumer(s.t.Context(), stream, consumer)
-	if err != nil {
-		s.t.Fatalf("consumer %s before message %d: %v", consumer, seq, err)
-	}
+	var c jetstream.Consumer
+	s.await("consumer "+consumer, func() (err error) { // a stream that goes back to one copy is closed for a moment
+		c, err = js.Consumer(s.t.Context(), stream, consumer)
+		return err
+	})
 	var m jetstream.Msg
 	s.await("a delivery", func() (err error) {
 		m, err = c.Next(jetstream.FetchMaxWait(time.Second))
