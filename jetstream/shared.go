@@ -208,6 +208,9 @@ func (sh *sharing) upkeep() {
 				sh.handOverAll() // an election may have chosen it again
 			}
 			if st := sh.site.State(); st.Usable && st.Leader != "" {
+				if !sh.caughtUp.Load() && !sh.opening.Load() { // only here are all copies known to be open
+					sh.caughtUp.Store(!slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }))
+				}
 				sh.engine.eachStream(sh.offerStream)
 				maps.DeleteFunc(ended, func(k meta.Key, _ bool) bool { return sh.renewInMemory(k) })
 			}

@@ -2,12 +2,10 @@ package jetstream
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -44,9 +42,6 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	st := sh.site.State()
 	if st.Usable && st.Leader != "" {
 		sh.leaderSeen.Store(time.Now().UnixNano())
-		if !sh.caughtUp.Load() && !slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }) {
-			sh.caughtUp.Store(true)
-		}
 		return nil
 	}
 	if time.Since(time.Unix(0, sh.leaderSeen.Load())) < sh.healthPatience() {
