@@ -74,3 +74,14 @@ func TestLongLines(t *testing.T) {
 		t.Errorf("%d failed, want 1", s.failed)
 	}
 }
+
+// Who reads only the end of a long failure finds the test's error there.
+func TestErrorsFollowLongLogs(t *testing.T) {
+	const test = `{"Package":"p","Test":"TestBad",`
+	input := test + `"Action":"output","Output":"    p_test.go:9: got 1, want 2\n"}` + "\n" +
+		strings.Repeat(test+`"Action":"output","Output":"        [INF] a line of a server\n"}`+"\n", 100) +
+		test + `"Action":"fail"}` + "\n"
+	if _, out := read(t, true, input); !strings.HasSuffix(out, "the test said:\n    p_test.go:9: got 1, want 2\n") {
+		t.Errorf("it ends with\n%s", out[len(out)-200:])
+	}
+}
