@@ -81,6 +81,9 @@ func (e *Engine) startSharing() error {
 		Led: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishListElected(st) }) },
 		Agreed: func(k meta.Key, s *meta.Stream) {
 			sh.streams.Note(k, s)
+			if !s.Deleted.IsZero() {
+				sh.placer.Forget(k)
+			}
 			if !s.Deleted.IsZero() || s.Group != "" || sh.isInMemory(k) {
 				sh.changedStreams.Push(k)
 			}

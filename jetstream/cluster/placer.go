@@ -24,19 +24,33 @@ type Placer struct {
 // placement is where a stream is being created.
 type placement struct {
 	servers []string // the first one creates it
+	needs   needs
 	until   time.Time
+}
+
+// needs is the part of a stream's configuration that decides where it may be.
+type needs struct {
+	replicas int
+	storage  api.Storage
+	bytes    int64
+	place    string
+}
+
+func needsOf(c *api.StreamConfig) needs {
+	return needs{max(c.Replicas, 1), c.Storage, c.MaxBytes, fmt.Sprintf("%q", c.Placement)}
 }
 
 // placementAge is how long the creation of a stream may take.
 const placementAge = 3 * time.Second
 
 // Choose returns the servers for a new stream, the creating server first. A stream that is already
-// being created keeps its servers: the client may have asked twice. near is the client's cluster.
+// being created keeps its servers, unless the creating one has left or the request needs others: the
+// client may have asked twice. near is the client's cluster.
 func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string) ([]string, *api.Error) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if x, ok := p.placed[k]; ok && now.Before(x.until) && len(x.servers) == max(c.Replicas, 1) {
+	if x, ok := p.placed[k]; ok && now.Before(x.until) && x.needs == needsOf(c) && st.isOnline(x.servers[0]) {
 		return x.servers, nil
 	}
 	for old, x := range p.placed {
@@ -54,8 +68,15 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 	if p.placed == nil {
 		p.placed = make(map[meta.Key]placement)
 	}
-	p.placed[k] = placement{chosen, now.Add(placementAge)}
+	p.placed[k] = placement{chosen, needsOf(c), now.Add(placementAge)}
 	return chosen, nil
+}
+
+// Forget drops the servers chosen for a stream that was deleted: the next of its name is placed anew.
+func (p *Placer) Forget(k meta.Key) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.placed, k)
 }
 
 // Candidates returns the servers that may have copies.
