@@ -48,13 +48,30 @@ func (a *Account) PendingResponses() int {
 	return t.pending
 }
 
+// AwaitsResponse reports whether reply is a subject that an import into the account has generated on
+// this server, and the request has been neither answered nor given up.
+func (a *Account) AwaitsResponse(reply []byte) bool {
+	t := a.responses.Load()
+	if t == nil || !bytes.HasPrefix(reply, t.prefix) {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.findLocked(t.tokenOf(reply)) != nil
+}
+
+// tokenOf returns the token in a reply subject that begins with the table's prefix.
+func (t *responseTable) tokenOf(reply []byte) token.Token {
+	return token.Read(bytes.TrimSuffix(reply[len(t.prefix):], t.account.broker.measuredReplySuffix))
+}
+
 // deliver takes an answer back to the requester.
 func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
 	n := p.Push()
 	if n == nil {
 		return false
 	}
-	id := token.Read(bytes.TrimSuffix(m.Subject[len(t.prefix):], p.broker.measuredReplySuffix))
+	id := t.tokenOf(m.Subject)
 	im, reply, more := t.lookup(p, id, m, n.subject[:0])
 	if im != nil {
 		// As a new message of the account it may go to any kind of connection.

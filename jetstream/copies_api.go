@@ -19,7 +19,7 @@ func (r *request) isOursAsCopy(l *meta.Listing) (bool, *api.Error) {
 	sh := r.engine.shared.Load()
 	m := sh.copies.OfStream(r.tenant.stream(l.Settings.Name))
 	if m != nil && m.Leadership().Leads {
-		return sh.handled.Admit(r.reply, r.Again), nil
+		return true, nil
 	}
 	if m != nil && m.Leadership().Leader != "" || !sh.site.State().AnswersFor(sh.engine.opts.ServerName, l.Members) {
 		return false, nil

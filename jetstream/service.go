@@ -41,6 +41,7 @@ type request struct {
 	call      *call           // the matching entry of calls
 	responded bool            // the answer is on its way
 	direct    bool            // the caller is connected to this server
+	watch     bool            // it came by an import on this server, and is not watched yet
 	held      bool            // it has already waited for a leader
 	handover                  // set if another server forwarded it
 
@@ -148,7 +149,7 @@ func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) b
 		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
 	}
 	from, imported := p.Requester(m)
-	r.account, r.direct = from, !m.From.IsLink()
+	r.account, r.direct, r.watch = from, !m.From.IsLink(), imported && m.Trace == nil
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
 		r.info = bytes.Clone(info)
 		if !imported {
@@ -224,7 +225,7 @@ func (r *request) handle() {
 		return
 	}
 	a := c.make()
-	ours, err := r.isOurs()
+	ours, err := r.claim()
 	if !ours {
 		return
 	}

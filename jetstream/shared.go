@@ -39,6 +39,7 @@ type sharing struct {
 	list           *registrar.Registrar
 	regroup        *regroup.Regrouper
 	handled        callqueue.Handled
+	repeater       *callqueue.Repeater
 	work           func(r *request)                      // answers a call; a field, since the calls use it
 	serve          func(p *core.Publisher, f *forwarded) // the same for one that is handed over
 
@@ -68,7 +69,7 @@ func (e *Engine) startSharing() error {
 	sh := &sharing{engine: e, changedStreams: queue.New[meta.Key](1 << 20), stop: make(chan struct{})}
 	sh.streams.Warn, sh.work, sh.serve = e.log.Errorf, (*request).handle, e.serveForwarded
 	sh.peers = peers.New(peers.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Answer: sh.answerCall})
-	sh.regroup = sh.newRegroup()
+	sh.regroup, sh.repeater = sh.newRegroup(), &callqueue.Repeater{Broker: e.broker, System: e.system, Stop: sh.stop}
 	var err error
 	sh.site, err = cluster.Open(cluster.Options{
 		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: sh.describePlace,

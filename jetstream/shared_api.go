@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/peers"
@@ -35,11 +36,28 @@ func (r *request) streamToken() string {
 	return r.tokens[2]
 }
 
-// isOurs reports whether this server answers a call, and with which error if that is known
-// already.
-func (r *request) isOurs() (bool, *api.Error) {
+// repeatable lists the calls, beside the read-only ones, that two servers may carry out without harm.
+var repeatable = []string{"stream_msg_get", "stream_create", "consumer_create"}
+
+// claim reports whether this server answers a call, and with which error if that is known already.
+// If it leaves the call to others, it repeats it in case none of them answers. [JC-23]
+func (r *request) claim() (bool, *api.Error) {
 	sh := r.engine.shared.Load()
-	if sh == nil || r.Chosen {
+	if sh == nil {
+		return true, nil
+	}
+	watch := r.watch && (r.isReadOnly() || slices.Contains(repeatable, r.call.typ))
+	r.watch = false // before a held call is handled on another goroutine
+	ours, err := r.isOurs(sh)
+	if !ours && watch {
+		sh.repeater.Watch(callqueue.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
+	}
+	return ours && sh.handled.Admit(r.reply, r.streamToken(), r.Again), err
+}
+
+// isOurs is claim by this server's view of the leaders alone.
+func (r *request) isOurs(sh *sharing) (bool, *api.Error) {
+	if r.Chosen {
 		return true, nil
 	}
 	st := sh.site.State()

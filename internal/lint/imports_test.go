@@ -98,7 +98,7 @@ var graph = []layer{
 	{packages: []string{"jetstream/cluster"}, may: []string{"jetstream/api", "jetstream/vfs", "internal/group", "internal/queue", "internal/token", "jetstream/journal", "jetstream/meta", "jetstream/quorum", "jetstream/store/..."}},
 	{packages: []string{"jetstream/registrar"}, may: []string{"jetstream/api", "jetstream/cluster", "jetstream/meta", "jetstream/peers", "jetstream/quorum"}},
 	{packages: []string{"jetstream/clock"}, may: []string{"jetstream/store"}},
-	{packages: []string{"jetstream/callqueue"}, may: []string{"core"}},
+	{packages: []string{"jetstream/callqueue"}, may: []string{"core", "protocol"}},
 	{packages: []string{"jetstream/advisory"}, may: []string{"core", "jetstream/api", nuid}},
 	{packages: []string{"jetstream/layout"}, may: []string{"internal/token", "jetstream/api", "jetstream/vfs", "jetstream/store/..."}},
 	{packages: []string{"jetstream/lifecycle"}, may: []string{"core", "internal/drops", "jetstream/api", "jetstream/store", "protocol", "trace"}},

@@ -1,33 +1,43 @@
 package callqueue
 
 import (
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/midge-nats/midge/protocol"
 )
 
-// Handled remembers for some seconds which calls were answered, so that one which was held on another
-// server is not done twice.
+// Handled remembers for some seconds which calls this server has taken on, so that it does not carry
+// out one twice that was repeated, or held on another server.
 type Handled struct {
 	mu          sync.Mutex // guards the fields below
 	turned      time.Time
-	now, before map[string]struct{} // replies
+	now, before map[callKey]struct{}
 }
+
+// callKey tells calls apart. A call to create a stream that exists is taken on twice: by the leader of
+// the list, and then, as a call about that stream, by the stream's leader.
+type callKey struct{ reply, stream string }
 
 // handledAge is for how long at least they are remembered.
 const handledAge = 5 * time.Second
 
-// Admit reports whether a call is to be answered: not if it comes again and was.
-func (h *Handled) Admit(reply string, again bool) bool {
+// Admit reports whether a call about a stream ("" for none) is to be answered: not if it was admitted
+// before. A client may use one reply subject for many calls, so that is checked only if an import has
+// generated the subject, or again says that another server has held the call.
+func (h *Handled) Admit(reply, stream string, again bool) bool {
 	if reply == "" {
 		return true
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if now := time.Now(); now.Sub(h.turned) > handledAge {
-		h.turned, h.before, h.now = now, h.now, make(map[string]struct{})
+		h.turned, h.before, h.now = now, h.now, make(map[callKey]struct{})
 	}
-	_, now := h.now[reply]
-	_, before := h.before[reply]
-	h.now[reply] = struct{}{}
-	return !again || !now && !before
+	k := callKey{reply, stream}
+	_, now := h.now[k]
+	_, before := h.before[k]
+	h.now[k] = struct{}{}
+	return !now && !before || !again && !strings.Contains(reply, protocol.ServiceReplyPrefix)
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -571,4 +572,32 @@ func TestSharedStreamThatIsLost(t *testing.T) {
 	if _, err := s.clients[at].CreateStream(ctx, jetstream.StreamConfig{Name: "S"}); err != nil {
 		t.Errorf("create it anew: %v", err)
 	}
+}
+
+// Questions that are under way while a server stops are all answered, if only with "offline", and
+// not left to time out. [JC-23]
+func TestQuestionsWhileAServerStops(t *testing.T) {
+	s := startSharing(t, 3, 0)
+	subjects := []string{"$JS.API.INFO"}
+	for i := range 4 {
+		c := jetstream.StreamConfig{Name: fmt.Sprint("S", i), Replicas: 1 + i/3*2}
+		if _, err := s.clients[0].CreateStream(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		subjects = append(subjects, "$JS.API.STREAM.INFO."+c.Name)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var askers sync.WaitGroup
+	for _, subject := range subjects {
+		askers.Go(func() {
+			for ctx.Err() == nil {
+				if _, err := s.conns[1].Request(subject, nil, 10*time.Second); err != nil {
+					t.Errorf("%s: %v", subject, err)
+				}
+			}
+		})
+	}
+	s.servers[0].Stop(t)
+	stop()
+	askers.Wait()
 }
