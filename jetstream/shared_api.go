@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,19 +41,22 @@ func (r *request) streamToken() string {
 var repeatable = []string{"stream_msg_get", "stream_create", "consumer_create"}
 
 // claim reports whether this server answers a call, and with which error if that is known already.
-// If it leaves the call to others, it repeats it in case none of them answers. [JC-23]
+// The server where the call came in repeats it, in case none answers. [JC-23]
 func (r *request) claim() (bool, *api.Error) {
 	sh := r.engine.shared.Load()
 	if sh == nil {
 		return true, nil
 	}
-	watch := r.watch && (r.isReadOnly() || slices.Contains(repeatable, r.call.typ))
-	r.watch = false // before a held call is handled on another goroutine
-	ours, err := r.isOurs(sh)
-	if !ours && watch {
+	if r.watch && (r.isReadOnly() || slices.Contains(repeatable, r.call.typ)) {
 		sh.repeater.Watch(callqueue.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
 	}
-	return ours && sh.handled.Admit(r.reply, r.streamToken(), r.Again), err
+	r.watch = false
+	scope := r.streamToken()
+	if scope == "" && r.call.typ == "stream_create" && !r.Chosen { // placed anew if the chosen server may have left
+		scope = strings.Join(sh.site.State().Others(r.engine.opts.ServerName), ".") + "."
+	}
+	ours, err := r.isOurs(sh)
+	return ours && sh.handled.Admit(r.reply, scope, r.Again), err
 }
 
 // isOurs is claim by this server's view of the leaders alone.

@@ -16,17 +16,15 @@ type Handled struct {
 	now, before map[callKey]struct{}
 }
 
-// callKey tells calls apart. A call to create a stream that exists is taken on twice: by the leader of
-// the list, and then, as a call about that stream, by the stream's leader.
-type callKey struct{ reply, stream string }
+type callKey struct{ reply, scope string }
 
 // handledAge is for how long at least they are remembered.
 const handledAge = 5 * time.Second
 
-// Admit reports whether a call about a stream ("" for none) is to be answered: not if it was admitted
-// before. A client may use one reply subject for many calls, so that is checked only if an import has
-// generated the subject, or again says that another server has held the call.
-func (h *Handled) Admit(reply, stream string, again bool) bool {
+// Admit reports whether a call is to be answered: not if it was admitted before in the same scope, such
+// as the stream that it is about. A client may use one reply subject for many calls, so that is checked
+// only if an import has generated the subject, or again says that another server has held the call.
+func (h *Handled) Admit(reply, scope string, again bool) bool {
 	if reply == "" {
 		return true
 	}
@@ -35,7 +33,7 @@ func (h *Handled) Admit(reply, stream string, again bool) bool {
 	if now := time.Now(); now.Sub(h.turned) > handledAge {
 		h.turned, h.before, h.now = now, h.now, make(map[callKey]struct{})
 	}
-	k := callKey{reply, stream}
+	k := callKey{reply, scope}
 	_, now := h.now[k]
 	_, before := h.before[k]
 	h.now[k] = struct{}{}

@@ -64,13 +64,14 @@ const maxMembers = 1000
 // members are the other servers with streams that were heard, by name.
 type members map[string]*Member
 
-// noteMember records a server's announcement.
-func (m members) noteMember(x *Member, now time.Time) {
-	if m[x.Server] == nil && len(m) >= maxMembers {
-		return
+// noteMember records a server's announcement, and reports whether it is the first one of that server.
+func (m members) noteMember(x *Member, now time.Time) (first bool) {
+	if first = m[x.Server] == nil; first && len(m) >= maxMembers {
+		return false
 	}
 	m[x.Server] = new(*x)
 	m[x.Server].Heard = now
+	return first
 }
 
 // present returns the servers that are present, sorted by name.

@@ -322,7 +322,12 @@ func (s *Site) NoteMember(message []byte) error {
 		return fmt.Errorf("JetStream cluster: %w", err)
 	}
 	if m.Server != "" && m.Server != s.opt.Server && !s.driver.isOverrun() {
-		s.driver.events.Push(func() { s.others.noteMember(m, time.Now()) })
+		s.driver.events.Push(func() {
+			if s.others.noteMember(m, time.Now()) {
+				s.announceSelf() // it has just started or returned, and should not wait a second for this
+			}
+			s.stale = true
+		})
 	}
 	return nil
 }

@@ -201,8 +201,14 @@ func TestPublishesNeedNoLeaderOfTheList(t *testing.T) {
 
 // listGroup is who keeps the list of streams.
 type listGroup struct {
-	Leader string `json:"leader"`
-	Size   int    `json:"cluster_size"`
+	Leader   string        `json:"leader"`
+	Size     int           `json:"cluster_size"`
+	Replicas []listReplica `json:"replicas"`
+}
+
+// listReplica is another server that keeps the list.
+type listReplica struct {
+	Offline bool `json:"offline"`
 }
 
 // describeList returns what a server knows of those who keep the list.

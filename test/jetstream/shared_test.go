@@ -81,8 +81,8 @@ func (s *sharedCluster) joined(i int) string {
 	return fmt.Sprintf(`cluster { name: %s, listen: "127.0.0.1:-1"%s }, gateway { name: %s, listen: "127.0.0.1:%s"%s }`, name, routes, name, port, gateways)
 }
 
-// startSharing starts a cluster, or two if far servers are in another one, and waits until it
-// can make streams. More is added to each server's configuration.
+// startSharing starts a cluster, or two if far servers are in another one, and waits until all
+// servers keep the list and have heard each other. More is added to each server's configuration.
 func startSharing(t *testing.T, size, far int, more ...string) *sharedCluster {
 	t.Helper()
 	s := &sharedCluster{t: t, far: far, more: strings.Join(more, "\n"), servers: make([]harness.Server, size), dirs: make([]string, size), clients: make([]jetstream.JetStream, size), conns: make([]*nats.Conn, size)}
@@ -93,9 +93,12 @@ func startSharing(t *testing.T, size, far int, more ...string) *sharedCluster {
 		s.start(i)
 	}
 	s.await("a list of streams", func() error {
-		for _, js := range s.clients {
+		for i, js := range s.clients {
 			if _, err := js.AccountInfo(t.Context()); err != nil {
 				return err
+			}
+			if list := s.describeList(i); len(list.Replicas) != size-1 || slices.Contains(list.Replicas, listReplica{Offline: true}) {
+				return fmt.Errorf("N%d does not know all others yet: %+v", i+1, list)
 			}
 		}
 		return nil
