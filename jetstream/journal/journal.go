@@ -18,6 +18,9 @@ var ErrDamaged = errors.New("journal is damaged")
 // MaxNameBytes bounds the name of a log.
 const MaxNameBytes = 255
 
+// tailBytes is little, since the journal keeps its newest entries in memory itself.
+const tailBytes = 32 << 10
+
 // Options say where a journal is.
 type Options struct {
 	// Store gives the folder, the keys and the sizes. The journal sets the limits and the sync level.
@@ -54,6 +57,7 @@ func Open(opt Options) (*Journal, error) {
 	}
 	o.Mirror = true // the place stays where it is after a crash
 	o.EndAtGap = true
+	o.TailBytes = tailBytes
 	s, err := file.Open(o)
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)

@@ -24,6 +24,10 @@ const (
 	sealRoom = 8
 	// batchSlack is room for what a batch holds besides messages.
 	batchSlack = 4 << 10
+	// A tail up to smallTailBytes grows by what it needs. One that has grown to keptTailBytes for a large
+	// batch is kept for the next.
+	smallTailBytes = 16 << 10
+	keptTailBytes  = 8 << 20
 )
 
 var zeros [fillBytes]byte
@@ -267,6 +271,7 @@ func (s *Store) prepare(size int64) error {
 		}
 	}
 	s.trimTail()
+	s.growTail(int(size))
 	return s.fill(size)
 }
 
@@ -323,7 +328,19 @@ func (s *Store) trimTail() {
 	n := copy(s.tail.buf, s.tail.buf[cut:])
 	s.tail.buf = s.tail.buf[:n]
 	s.tail.off += int64(cut)
-	if cap(s.tail.buf) > 8*s.opt.TailBytes {
+	if cap(s.tail.buf) > max(8*s.opt.TailBytes, keptTailBytes) {
 		s.tail.buf = append(make([]byte, 0, 3*s.opt.TailBytes), s.tail.buf...)
 	}
+}
+
+// growTail makes room in memory for size more bytes of the log. It takes large steps: append would
+// copy a busy stream's tail twenty times, each time to pages that the system has yet to provide.
+func (s *Store) growTail(size int) {
+	need := len(s.tail.buf) + size
+	if need <= cap(s.tail.buf) || len(s.tail.buf) < smallTailBytes {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tail.buf = append(make([]byte, 0, max(need+need/4, min(4*need, 2*s.opt.TailBytes+2*size))), s.tail.buf...)
 }

@@ -2,6 +2,7 @@ package file
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 
 	"github.com/midge-nats/midge/jetstream/store"
@@ -61,6 +62,23 @@ func TestAppendAllocs(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// On the way to the steady state the newest part of the log is not copied again and again: a stream
+// that becomes busy allocates less than three times what it keeps in memory.
+func TestFirstAppendsAlloc(t *testing.T) {
+	s := openBench(t, Options{Sync: SyncInterval})
+	defer closeBench(t, s)
+	recs := benchBatch(32, 16, 1024)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range 100 {
+		stage(t, s, recs)
+	}
+	runtime.ReadMemStats(&after)
+	if got, most := after.TotalAlloc-before.TotalAlloc, uint64(3*2*s.opt.TailBytes); got > most {
+		t.Errorf("the first 3 MB allocate %d bytes, want %d at most", got, most)
 	}
 }
 
