@@ -42,7 +42,7 @@ type driverOptions struct {
 	unsynced   bool
 	allCurrent func() bool
 	join       func(group string) quorum.Machine
-	// send sends a message to another server without waiting.
+	// send sends a message to another server without waiting, and borrows it for the call.
 	send func(server string, message []byte)
 	// tick is called with each tick on the groups' goroutine.
 	tick func()
@@ -68,6 +68,7 @@ type driver struct {
 	busy sync.Mutex // held by the goroutine that runs the groups; guards all below
 
 	wires    map[string]*wire  // by server
+	message  []byte            // memory for the next message
 	batch    []func()          // memory for events
 	notified []quorum.Listener // machines that got work from their groups in this turn
 	stopped  bool
@@ -114,8 +115,12 @@ func (d *driver) close() {
 
 // Send implements quorum.Transport.
 func (d *driver) Send(server string, frame []byte) {
-	if m := d.findWire(server).wrapFrame(d.opt.server, d.run, frame); m != nil {
-		d.opt.send(server, m)
+	m := d.findWire(server).wrapFrame(d.message[:0], d.opt.server, d.run, frame)
+	if m == nil {
+		return
+	}
+	if d.opt.send(server, m); cap(m) <= quorum.KeptFrameBytes {
+		d.message = m
 	}
 }
 

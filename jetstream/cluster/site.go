@@ -34,7 +34,7 @@ type Options struct {
 	// Place returns what others need for placing streams here.
 	Place func() Place
 	// Send sends a message to another server's Receive, and Tell to the NoteMember of all others,
-	// without waiting.
+	// without waiting. Send borrows the message for the call.
 	Send func(server string, message []byte)
 	Tell func(message []byte)
 	// Agreed is called for each stream that was added, changed or deleted. It runs on the groups'

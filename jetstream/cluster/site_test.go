@@ -87,7 +87,7 @@ func (n *network) start(names ...string) {
 					if to != server {
 						return
 					}
-					if err := s.Receive(m, false); err != nil {
+					if err := s.Receive(slices.Clone(m), false); err != nil {
 						n.t.Error(err)
 					}
 				})

@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 )
 
 // A message between two servers carries a frame of their groups, and acknowledges what has come
@@ -34,15 +35,15 @@ type wire struct {
 	taken uint64 // bytes of that run
 }
 
-// wrapFrame returns the message that carries a frame to the other server, or nil if the window is
-// full.
-func (w *wire) wrapFrame(server string, run uint64, frame []byte) []byte {
+// wrapFrame appends to b the message that carries a frame to the other server. It returns nil if the
+// window is full.
+func (w *wire) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
 	size := uint64(len(frame))
 	if size > smallBytes && w.sent-w.acked > windowBytes {
 		return nil
 	}
 	w.sent += size
-	b := make([]byte, 0, messageHead+len(server)+len(frame))
+	b = slices.Grow(b, messageHead+len(server)+len(frame))
 	b = append(append(b, messageVersion, byte(len(server))), server...)
 	for _, x := range [...]uint64{run, w.sent, w.run, w.taken} {
 		b = binary.LittleEndian.AppendUint64(b, x)

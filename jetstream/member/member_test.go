@@ -130,7 +130,7 @@ func (x *trio) start(i int) {
 		Place: func() cluster.Place { return cluster.Place{} }, Agreed: func(meta.Key, *meta.Stream) {},
 		Send: func(to string, m []byte) {
 			if o := x.site(int(to[1] - '0')); o != nil && !x.loses(to) {
-				_ = o.Receive(m, false) // the groups survive what is lost
+				_ = o.Receive(slices.Clone(m), false) // the groups survive what is lost
 			}
 		},
 		Tell: func(m []byte) {

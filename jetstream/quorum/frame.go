@@ -41,6 +41,8 @@ const (
 
 	// frameBytes is the size at which a frame is sent and a new one begun.
 	frameBytes = 1 << 20
+	// KeptFrameBytes is the size up to which the memory of a frame is used again for the next.
+	KeptFrameBytes = 256 << 10
 	// MaxPartBytes bounds a part of a machine's state.
 	MaxPartBytes = 1 << 20
 	// MaxEntryBytes bounds an entry.

@@ -187,7 +187,7 @@ func (h *Host) sendLater(p *peer, x *part) {
 
 // beginFrame begins a frame. Place and disk are set when it leaves.
 func (h *Host) beginFrame(p *peer) {
-	p.out = append(appendMark([]byte{frameVersion}, h.self), make([]byte, 8)...)
+	p.out = append(appendMark(append(p.out, frameVersion), h.self), make([]byte, 8)...)
 }
 
 // sendFrame sends off the frame for a server.
@@ -198,7 +198,9 @@ func (h *Host) sendFrame(p *peer) {
 	binary.LittleEndian.PutUint64(p.out[frameHead-16:], h.self.place)
 	binary.LittleEndian.PutUint64(p.out[frameHead-8:], p.disk+p.run)
 	h.opt.Transport.Send(p.name, p.out)
-	p.out, p.sent, p.urgent = nil, true, false
+	if p.out, p.sent, p.urgent = p.out[:0], true, false; cap(p.out) > KeptFrameBytes {
+		p.out = nil
+	}
 }
 
 // handleServerLost wakes the groups that a lost server belongs to. Those that it led elect a new

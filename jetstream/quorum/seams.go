@@ -86,6 +86,6 @@ var ErrLater = errors.New("the machine has the result later")
 
 // Transport takes frames to other servers. It may lose them, but keeps their order.
 type Transport interface {
-	// Send sends a frame without waiting, or drops it. The transport owns the frame afterwards.
+	// Send sends a frame without waiting, or drops it. It borrows the frame for the call.
 	Send(server string, frame []byte)
 }

@@ -108,7 +108,7 @@ func (x wire) Send(to string, frame []byte) {
 	if x.w.cut[x.from][i] || !x.w.calm && x.w.rng.IntN(40) == 0 {
 		return
 	}
-	x.w.links[x.from][i] = append(x.w.links[x.from][i], frame)
+	x.w.links[x.from][i] = append(x.w.links[x.from][i], slices.Clone(frame))
 }
 
 // unsynced is a disk that says that it has synced.

@@ -60,7 +60,7 @@ type server struct {
 func (s *server) Send(to string, frame []byte) {
 	for i, o := range s.world.servers {
 		if o.name == to && !s.world.cut[s.n][i] {
-			s.world.links[s.n][i] = append(s.world.links[s.n][i], frame)
+			s.world.links[s.n][i] = append(s.world.links[s.n][i], slices.Clone(frame))
 		}
 	}
 }

@@ -114,11 +114,11 @@ func (c *Copy) Redo(index uint64, text []byte) error {
 // may be older, and the messages themselves may be gone.
 func (c *Copy) Recall(text []byte) error {
 	notes, changes, err := entry.Parse(text)
-	came := idsIn(notes)
+	var came []dedupe.Row
 	if err == nil && len(changes) > 0 {
-		err = format.EachMessage(changes, func(m *store.Record) { came = append(came, idOf(m)) })
+		err = format.EachMessage(changes, func(m *store.Record) { came = appendID(came, m) })
 	}
-	c.stream.dedupe.RememberAll(came)
+	c.stream.dedupe.RememberAll(append(came, idsIn(notes)...))
 	return err
 }
 

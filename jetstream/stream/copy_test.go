@@ -60,7 +60,7 @@ const groupName = "S"
 func (m *member) Send(to string, frame []byte) {
 	for i, o := range m.all.servers {
 		if o.name == to && !m.all.cut[m.n][i] {
-			m.all.links[m.n][i] = append(m.all.links[m.n][i], frame)
+			m.all.links[m.n][i] = append(m.all.links[m.n][i], slices.Clone(frame))
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (s *Stream) redo(index uint64, text []byte) error {
 	}
 	var came []dedupe.Row
 	if len(changes) > 0 {
-		err = s.Messages.(*file.Store).Redo(index, changes, func(m *store.Record) { came = append(came, idOf(m)) })
+		err = s.Messages.(*file.Store).Redo(index, changes, func(m *store.Record) { came = appendID(came, m) })
 	}
 	if err != nil {
 		return err
@@ -151,7 +151,10 @@ func idsIn(notes []entry.Note) (list []dedupe.Row) {
 	return list
 }
 
-// idOf returns a message's id.
-func idOf(m *store.Record) dedupe.Row {
-	return dedupe.Row{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time}
+// appendID appends a message's id. Of messages without one only the last in a row matters.
+func appendID(rows []dedupe.Row, m *store.Record) []dedupe.Row {
+	if n := len(rows); n > 0 && rows[n-1].ID == "" {
+		rows = rows[:n-1]
+	}
+	return append(rows, dedupe.Row{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
 }

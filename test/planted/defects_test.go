@@ -25,7 +25,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 4, what: "a copy does not keep the ids of the messages that its leader has stored",
-		file: "jetstream/stream/lead.go", old: "came = append(came, idOf(m))", new: "",
+		file: "jetstream/stream/lead.go", old: "came = appendID(came, m)", new: "",
 		pkg: "jetstream/stream", test: "TestStreamWithCopies", seeds: 30, says: `(?m:N\d has$)|was stored as`,
 	},
 	{
