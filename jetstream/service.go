@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"strings"
 
@@ -153,26 +152,13 @@ func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) b
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
 		r.info = bytes.Clone(info)
 		if !imported {
-			r.account, r.owner = nil, ownerOf(r.info)
+			r.account, r.owner = nil, api.ReadCaller(r.info).Account
 		}
 	}
 	if r.account == nil && r.owner == "" {
 		return true
 	}
 	return e.enqueue(p, callqueue.CallerOf(p, m), r)
-}
-
-// ownerOf reads the caller's account out of the information that another server has put
-// on a request, "" for none.
-func ownerOf(info []byte) string {
-	var i struct {
-		Account string `json:"acc"`
-		Service string `json:"svc"`
-	}
-	if json.Unmarshal(info, &i) != nil {
-		return ""
-	}
-	return cmp.Or(i.Service, i.Account)
 }
 
 // identify resolves the caller's account and the tenant that the call is about, and reports whether the

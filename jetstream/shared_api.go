@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"sync"
@@ -166,7 +165,8 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 		}
 	} else {
 		var err *api.Error
-		if r.Servers, err = sh.placer.Choose(sh.site.State(), meta.Key{Account: r.tenant.name, Stream: c.Name}, c, r.cluster()); err != nil {
+		near := cmp.Or(api.ReadCaller(r.info).Cluster, r.engine.opts.ClusterName)
+		if r.Servers, err = sh.placer.Choose(sh.site.State(), meta.Key{Account: r.tenant.name, Stream: c.Name}, c, near); err != nil {
 			return true, err
 		}
 	}
@@ -174,17 +174,6 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 		return false, nil
 	}
 	return true, r.forward(r.Servers[0], handover{Chosen: true, Servers: r.Servers})
-}
-
-// cluster returns the cluster that the client is in.
-func (r *request) cluster() string {
-	var i struct {
-		Cluster string `json:"cluster"`
-	}
-	if json.Unmarshal(r.info, &i) != nil || i.Cluster == "" {
-		return r.engine.opts.ClusterName
-	}
-	return i.Cluster
 }
 
 // deleteUnreachable deletes a stream that is only in the list: its server is away, and removes it on

@@ -2,7 +2,6 @@
 // account.
 //
 //	$SYS._STREAMS.ALL               each server's announcement, each second
-//	$SYS._STREAMS.ALL               what each tells of itself, each second
 //	$SYS._STREAMS.USE               what accounts have stored on it
 //	$SYS._STREAMS.<server>.GROUPS   messages of their groups (jetstream/cluster)
 //	$SYS._STREAMS.<server>.CALL     one server asks another, or hands over a call of the API
