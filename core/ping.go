@@ -27,6 +27,8 @@ type pinger struct {
 	measured   time.Time // when the round trip was last known
 	heard      time.Time // when the peer last sent a PING
 	stopped    bool
+	// awaited has an element for each PING without a PONG, oldest first: a channel to close, or nil.
+	awaited []chan struct{}
 }
 
 // StartPing begins to ping every interval; more than max unanswered PINGs
@@ -87,7 +89,7 @@ func (c *Conn) pingDue() {
 			stale = true
 		} else {
 			p.unanswered++
-			p.sent = now
+			p.sent, p.awaited = now, append(p.awaited, nil)
 		}
 	}
 	p.timer.Reset(p.interval)
@@ -110,12 +112,23 @@ func (c *Conn) MeasureRTT() {
 	send := !p.stopped && p.unanswered == 0 && p.measured.IsZero()
 	if send {
 		p.unanswered++
-		p.sent = time.Now()
+		p.sent, p.awaited = time.Now(), append(p.awaited, nil)
 	}
 	p.mu.Unlock()
 	if send {
 		c.Send([]byte(protocol.PingLine))
 	}
+}
+
+// Probe sends a PING and returns a channel that its PONG closes: the peer has then processed all that
+// was sent before. The channel stays open if the connection ends first.
+func (c *Conn) Probe() <-chan struct{} {
+	done := make(chan struct{})
+	c.ping.mu.Lock()
+	c.ping.awaited = append(c.ping.awaited, done)
+	c.ping.mu.Unlock()
+	c.Send([]byte(protocol.PingLine))
+	return done
 }
 
 // EstimateRTT is called when the peer has answered INFO: the time that took serves as
@@ -129,6 +142,12 @@ func (c *Conn) NotePong() {
 	p := &c.ping
 	p.mu.Lock()
 	p.unanswered = 0
+	if len(p.awaited) > 0 {
+		if p.awaited[0] != nil {
+			close(p.awaited[0])
+		}
+		p.awaited = p.awaited[1:]
+	}
 	now := time.Now()
 	if !p.sent.IsZero() {
 		p.measured = now

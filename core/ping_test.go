@@ -254,3 +254,28 @@ func TestReadLoopBuffers(t *testing.T) {
 		}
 	})
 }
+
+// A probe is answered by its own PONG, not by that of an earlier PING.
+func TestProbeWaitsForItsPong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := serve(t)
+		defer l.end()
+		l.conn.MeasureRTT()
+		done := l.conn.Probe()
+		for i, want := range []bool{false, true} {
+			if got := l.read(); got != "PING\r\n" {
+				t.Fatalf("the peer reads %q", got)
+			}
+			l.conn.NotePong()
+			answered := false
+			select {
+			case <-done:
+				answered = true
+			default:
+			}
+			if answered != want {
+				t.Errorf("after PONG %d the probe is answered: %v", i+1, answered)
+			}
+		}
+	})
+}

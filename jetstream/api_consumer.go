@@ -46,8 +46,10 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 		}
 	}, func() {
 		r.tenant.addCluster(s, a.ConsumerInfo)
-		r.respond(a, err)
-	}) // the reply must precede the first delivery
+		if q.Config.DeliverSubject != "" || r.engine.opts.AwaitInterest == nil {
+			r.respond(a, err) // before the first delivery
+		}
+	})
 	if failed != nil {
 		if made != nil { // its state is not on disk
 			failed = errors.Join(failed, s.Call(func() { s.RemoveConsumer(made, true) }))

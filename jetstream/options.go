@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -65,6 +66,9 @@ type Options struct {
 	// Use loads an account that another server asks about, and blocks until it is loaded. It is nil if
 	// all accounts are loaded at the start.
 	Use func(account string)
+	// AwaitInterest waits until the other servers of the cluster know what this one subscribes to in an
+	// account. It may be nil.
+	AwaitInterest func(*core.Account)
 	// Claimed is called when Claim has changed; it must not block.
 	Claimed func()
 	// Restart stops this engine and starts another one, without making the caller wait for it.

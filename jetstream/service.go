@@ -3,6 +3,7 @@ package jetstream
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/core"
@@ -200,6 +201,10 @@ func (e *Engine) serveCalls() {
 	})
 }
 
+// subscribing lists the calls that change which subjects are served. A caller that goes on to use them
+// must not meet "no responders", so the answer waits until other servers know.
+var subscribing = []string{"stream_create", "stream_update", "stream_delete", "consumer_create", "consumer_delete"}
+
 // handle looks up the call, runs it and replies. [J-7] [J-8]
 func (r *request) handle() {
 	c := r.findCall()
@@ -222,6 +227,9 @@ func (r *request) handle() {
 		err = c.run(r, a)
 	}
 	if !r.responded {
+		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && slices.Contains(subscribing, c.typ) {
+			await(r.tenant.account)
+		}
 		r.respond(a, err)
 	}
 	if err == nil && r.after != nil {

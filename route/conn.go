@@ -47,6 +47,8 @@ type Conn struct {
 	open    atomic.Bool // registered and announced, so it may be used
 	refused atomic.Bool // the other server does not have this account
 
+	lateProbe atomic.Pointer[<-chan struct{}] // the last one that AwaitInterest has given up
+
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]
 

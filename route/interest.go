@@ -2,7 +2,9 @@ package route
 
 import (
 	"cmp"
+	"context"
 	"sync"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/link"
@@ -59,6 +61,44 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 			continue
 		}
 		c.sendAllInterest(acc, all) // which includes the change
+	}
+}
+
+// interestPatience is how long AwaitInterest waits.
+const interestPatience = time.Second / 2
+
+// AwaitInterest waits until the other servers know this server's interest in an account as it is now.
+// A message in another account, which takes another connection, could overtake it otherwise. A server
+// that was too slow once is not waited for until it has caught up.
+func (m *Manager) AwaitInterest(acc *core.Account) {
+	probes := make(map[*Conn]<-chan struct{})
+	for _, p := range *m.view.Load() {
+		if c := p.connFor(acc.Name()); c != nil && c.open.Load() && !c.isLate() {
+			probes[c] = c.conn.Probe()
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), interestPatience)
+	defer cancel()
+	for c, done := range probes {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			c.lateProbe.Store(&done)
+		}
+	}
+}
+
+// isLate reports whether the other server has yet to answer a probe that was given up.
+func (c *Conn) isLate() bool {
+	done := c.lateProbe.Load()
+	if done == nil {
+		return false
+	}
+	select {
+	case <-*done:
+		return false
+	default:
+		return true
 	}
 }
 

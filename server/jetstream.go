@@ -44,6 +44,9 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	if linked(opts) && sharesStreams(opts) {
 		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.leafCluster(opts), opts.Tags, opts.JetStreamUniqueTag
 		o.CountServers = func() int { return s.countStreamServers(s.getOpts()) }
+		if s.routes != nil {
+			o.AwaitInterest = s.routes.AwaitInterest
+		}
 	}
 	if hasOperators(opts) {
 		o.Use = s.useAccount

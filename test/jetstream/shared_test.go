@@ -604,3 +604,26 @@ func TestQuestionsWhileAServerStops(t *testing.T) {
 	stop()
 	askers.Wait()
 }
+
+// What was just created can be used at once, on every server and without retries: the answer does not
+// overtake the news of its subjects. [JC-20]
+func TestCreatedIsUsableAtOnce(t *testing.T) {
+	s := startSharing(t, 3, 0)
+	ctx := t.Context()
+	for i := range 60 {
+		name, js := fmt.Sprint("S", i), s.clients[i%3]
+		st, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Storage: jetstream.MemoryStorage})
+		if err == nil {
+			_, err = js.Publish(ctx, name, nil, jetstream.WithRetryAttempts(0))
+		}
+		for n := 0; n < 5 && err == nil; n++ {
+			var c jetstream.Consumer
+			if c, err = st.CreateConsumer(ctx, jetstream.ConsumerConfig{}); err == nil {
+				_, err = c.Next()
+			}
+		}
+		if err != nil {
+			t.Fatalf("%s at N%d: %v", name, i%3+1, err)
+		}
+	}
+}
