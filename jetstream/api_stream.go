@@ -309,7 +309,7 @@ func deleteStream(r *request, a *api.SuccessResponse) *api.Error {
 		return api.ErrStreamNotFound
 	}
 	if sh := r.engine.shared.Load(); sh != nil {
-		if err := sh.list.Unlist(t.name, s.Name, identity(s)); err != nil {
+		if err := sh.list.Unlist(t.name, s.Name, identity(s), r.reply); err != nil {
 			return err
 		}
 	}

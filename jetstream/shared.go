@@ -93,7 +93,7 @@ func (e *Engine) startSharing() error {
 	if err != nil {
 		return err
 	}
-	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Log: e.log, Blocks: sh.regroup.BlocksStream}
+	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Handled: &sh.handled, Log: e.log, Blocks: sh.regroup.BlocksStream}
 	e.shared.Store(sh)
 	sh.leaderSeen.Store(time.Now().UnixNano())
 	if leader := e.standby.Former(); leader != "" || !sh.site.CameWithList() && !sh.site.State().Usable {
@@ -279,7 +279,7 @@ func (sh *sharing) renewInMemory(k meta.Key) bool {
 		return true // it had copies on disk, or is being moved
 	}
 	l := sh.streams.Live(k.Account, k.Stream)
-	err := sh.list.Unlist(k.Account, k.Stream, l.ID)
+	err := sh.list.Unlist(k.Account, k.Stream, l.ID, "")
 	if err == nil && l.Settings.Retention != api.InterestRetention {
 		_, err = t.addStream(l.Settings, nil)
 	}

@@ -187,7 +187,7 @@ func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
 	if l == nil {
 		return false, nil
 	}
-	return true, sh.list.Unlist(r.tenant.name, name, l.ID)
+	return true, sh.list.Unlist(r.tenant.name, name, l.ID, r.reply)
 }
 
 // describeQuestion asks a server about streams that it has.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/peers"
@@ -39,6 +40,7 @@ type Registrar struct {
 	Streams *meta.Directory
 	Peers   *peers.Peers
 	Placer  *cluster.Placer
+	Handled *callqueue.Handled
 	Log     Logger
 	// Blocks reports whether a stream of a former cluster is about to take the name of a new one.
 	Blocks func(k meta.Key, id string) bool
@@ -60,6 +62,8 @@ type unlistRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
+	// Reply is that of the API call which the server is answering, "" for none.
+	Reply string `json:"reply,omitempty"`
 }
 
 // Leader returns the server that leads the list, and whether there is one.
@@ -82,9 +86,10 @@ func (r *Registrar) Enlist(account string, entry *meta.Stream, c *api.StreamConf
 	return r.askLeader(CallList, q, func() *api.Error { return r.listStream(q) })
 }
 
-// Unlist marks a stream as deleted in the list, and returns when this server knows that too.
-func (r *Registrar) Unlist(account, name, id string) *api.Error {
-	q := &unlistRequest{account, name, id}
+// Unlist marks a stream as deleted in the list, and returns when this server knows that too. reply is
+// that of the API call which asks for it, "" for none.
+func (r *Registrar) Unlist(account, name, id, reply string) *api.Error {
+	q := &unlistRequest{account, name, id, reply}
 	err := r.askLeader(CallUnlist, q, func() *api.Error { return r.removeListed(q) })
 	if err == nil {
 		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
@@ -154,6 +159,7 @@ func (r *Registrar) removeListed(q *unlistRequest) *api.Error {
 	if l := r.Streams.Live(q.Account, q.Stream); l == nil || l.ID != q.ID {
 		return nil
 	}
+	r.Handled.Admit(q.Reply, q.Stream, false) // this server may see the call only now, and would answer "not found"
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Delete(k) }))
 }

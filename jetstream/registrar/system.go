@@ -48,7 +48,7 @@ func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
 		if k.Account != account {
 			continue
 		}
-		if err := r.Unlist(account, k.Stream, l.ID); err != nil {
+		if err := r.Unlist(account, k.Stream, l.ID, ""); err != nil {
 			return deleted, err
 		}
 		deleted++

@@ -490,9 +490,9 @@ func TestSharingBegins(t *testing.T) {
 	if m, err := st.GetMsg(ctx, 1); err != nil || string(m.Data) != "0" {
 		t.Errorf("S has the message %v of the server that stood by: %v", m, err)
 	}
-	if want := "stream 'A > S' is offline: another server of this system has a stream with the same name, or with a subject in common"; !strings.Contains(s.servers[1].Log(), want) {
-		t.Errorf("the other S is not told of: %s", s.servers[1].Log())
-	}
+	harness.Until(t, "the other S is told of", func() bool {
+		return strings.Contains(s.servers[1].Log(), "stream 'A > S' is offline: another server of this system has a stream with the same name, or with a subject in common")
+	})
 }
 
 // Clusters that are joined by gateways have one list. A stream goes to the cluster of the client
@@ -624,6 +624,42 @@ func TestCreatedIsUsableAtOnce(t *testing.T) {
 		}
 		if err != nil {
 			t.Fatalf("%s at N%d: %v", name, i%3+1, err)
+		}
+	}
+}
+
+// A delete is answered by the server that carries it out. The leader of the list, which may get to the
+// call when the stream is gone, does not say "not found" instead. [JC-21]
+func TestDeleteIsAnsweredOnce(t *testing.T) {
+	s := startSharing(t, 3, 0)
+	leader := indexOf(s.describeList(0).Leader)
+	nc := s.conns[(leader+1)%3]
+	for i := range 3 {
+		name := fmt.Sprint("S", i)
+		if _, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: name}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	audits := harness.Subscribe(t, nc, "$JS.EVENT.ADVISORY.API")
+	for _, other := range s.conns {
+		harness.Reaches(t, other, nc, "ready") // and so knows of the subscription before
+	}
+	for i := range 3 {
+		for range 200 { // which only the leader has to work on
+			check(t, nc.PublishRequest("$JS.API.STREAM.LIST", "nobody", nil))
+		}
+		if m := harness.Request(t, nc, fmt.Sprint("$JS.API.STREAM.DELETE.S", i), ""); !strings.Contains(string(m.Data), `"success":true`) {
+			t.Fatalf("delete S%d: %s", i, m.Data)
+		}
+	}
+	harness.Request(t, nc, "$JS.API.STREAM.INFO.LAST", "") // the leader answers it after all the others
+	for {
+		event := string(harness.Next(t, audits).Data)
+		if strings.Contains(event, "STREAM.INFO.LAST") {
+			return
+		}
+		if strings.Contains(event, "stream not found") {
+			t.Fatalf("a second answer: %s", event)
 		}
 	}
 }
