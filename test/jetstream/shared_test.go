@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -99,6 +100,9 @@ func startSharing(t *testing.T, size, far int, more ...string) *sharedCluster {
 			}
 			if list := s.describeList(i); len(list.Replicas) != size-1 || slices.Contains(list.Replicas, listReplica{Offline: true}) {
 				return fmt.Errorf("N%d does not know all others yet: %+v", i+1, list)
+			}
+			if code, body := harness.Get(t, s.servers[i], "/healthz?js-meta-only=1"); code != http.StatusOK {
+				return fmt.Errorf("N%d has no vote yet: %s", i+1, body)
 			}
 		}
 		return nil
