@@ -46,6 +46,13 @@ func (s *Server) LameDuckShutdown() {
 	s.Shutdown()
 }
 
+// isLameDuck reports whether the server is in lame duck mode.
+func (s *Server) isLameDuck() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state == stateLameDuck
+}
+
 // lameDuckConns lists the connections that lame duck mode closes: clients, and spokes,
 // which are not notified. [leafnode.md 11]
 func (s *Server) lameDuckConns() []*core.Conn {

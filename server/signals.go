@@ -64,10 +64,7 @@ func (s *Server) handleSignal(sig os.Signal) {
 		more(s)
 		return
 	}
-	s.mu.Lock()
-	leaving := s.state == stateLameDuck
-	s.mu.Unlock()
-	if leaving && sig == syscall.SIGTERM {
+	if s.isLameDuck() && sig == syscall.SIGTERM {
 		return // a process manager sends it after SIGUSR2: lame duck mode goes on
 	}
 	s.endProcess("shutdown", s.Shutdown)

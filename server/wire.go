@@ -36,7 +36,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		Broker: s.broker, Started: s.started, Build: Build(), Options: s.getOpts, Loaded: s.loadedAt, Digest: s.configDigest,
 		Info: newInfo(s.monitoredInfo), System: s.systemAccount, Token: s.accountToken, HTTPPort: s.httpPort, Ready: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterInfo, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, Leaf: s.leafInfo, Interest: s.linkInterest, Streams: s.monitoredStreams,
-		Groups: s.streamGroups, WebSocket: s.webSocketInfo,
+		Groups: s.streamGroups, WebSocket: s.webSocketInfo, LameDuck: s.isLameDuck,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
 		return err

@@ -38,6 +38,9 @@ type HealthzOptions struct {
 	Details       bool   `json:"details"`
 }
 
+// notAccepting is the problem of a server whose port for clients is closed, in the reference's words.
+var notAccepting = HealthError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
+
 // Healthz reports whether the server serves, and the HTTP status for it.
 func (m *Monitor) Healthz(o HealthzOptions) (*Health, int) {
 	switch {
@@ -45,6 +48,8 @@ func (m *Monitor) Healthz(o HealthzOptions) (*Health, int) {
 		return unhealthy(o, http.StatusBadRequest, "error", HealthError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
 	case o.Stream == "" && o.Consumer != "":
 		return unhealthy(o, http.StatusBadRequest, "error", HealthError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
+	case m.LameDuck != nil && m.LameDuck(): // load balancers must send no more clients here [C-16]
+		return unhealthy(o, http.StatusInternalServerError, "error", notAccepting)
 	case !m.Ready():
 		// Streams may have a reason. It is no reason to end the process.
 		if h, code := m.streamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
@@ -53,7 +58,7 @@ func (m *Monitor) Healthz(o HealthzOptions) (*Health, int) {
 			}
 			return h, code
 		}
-		return unhealthy(o, http.StatusInternalServerError, "error", HealthError{Type: "CONNECTION", Error: "not ready for connections"})
+		return unhealthy(o, http.StatusInternalServerError, "error", notAccepting)
 	}
 	return m.streamHealth(o)
 }

@@ -48,6 +48,8 @@ type Source struct {
 	WebSocket func() WebSocketInfo
 	// Ready reports whether clients can connect.
 	Ready func() bool
+	// LameDuck reports whether the server is sending its clients away; nil if it never does.
+	LameDuck func() bool
 }
 
 // Monitor returns the monitoring pages of a server. It observes connections, so that it can

@@ -2,6 +2,8 @@ package client_test
 
 import (
 	"net"
+	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -62,4 +64,23 @@ func TestLameDuckStillWorks(t *testing.T) {
 		modern.Close()
 		srv.Stop(t)
 	})
+}
+
+// A lame duck takes no new clients, and tells load balancers so, whatever they ask. [C-16] [M-5]
+func TestLameDuckIsNotHealthy(t *testing.T) {
+	const config = `
+		lame_duck_grace_period: "20s"
+		lame_duck_duration: "30s"`
+	srv := harness.StartEmbedded(t, config)
+	told := make(chan struct{})
+	nc := harness.Connect(t, srv, nats.NoReconnect(), nats.LameDuckModeHandler(func(*nats.Conn) { close(told) }))
+	harness.Flush(t, nc)
+	srv.LameDuck(t)
+	harness.Receive(t, "the client is told", told)
+	for _, query := range []string{"", "?js-enabled-only=true", "?js-server-only=true", "?details=true"} {
+		code, body := harness.Get(t, srv, "/healthz"+query)
+		if code != http.StatusInternalServerError || !strings.Contains(string(body), "failed to be ready for connections") {
+			t.Errorf("/healthz%s: %d %s", query, code, body)
+		}
+	}
 }
