@@ -2,7 +2,6 @@ package meta
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -38,18 +37,6 @@ type Request struct {
 	Has []string
 }
 
-// obstacle is why a server does not get a copy. The highest value among all servers is reported.
-type obstacle uint8
-
-const (
-	none obstacle = iota
-	tagsDiffer
-	noStorage
-	tagNotUnique
-	excluded
-	tooManyGroups
-)
-
 // Place returns the servers for the copies of a stream, sorted by name. It prefers servers that
 // already have the stream, then those with the fewest streams. All are in one cluster: the one that
 // the placement names, or else the client's if it has room, or else another one. [JC-30] [JC-31]
@@ -58,31 +45,16 @@ func Place(servers []Server, r *Request) ([]string, *api.Error) {
 	if placement == nil {
 		placement = &api.Placement{}
 	}
-	var worst obstacle
+	var why refusal
 	for _, cluster := range rankClusters(servers, placement.Cluster, r) {
-		chosen, why := chooseServers(servers, cluster, placement.Tags, r)
-		if len(chosen) > 0 {
+		if chosen := chooseServers(servers, cluster, placement.Tags, r, &why); len(chosen) > 0 {
 			return chosen, nil
 		}
-		worst = max(worst, why)
 	}
-	return nil, api.ErrClusterNoPeers.With("no suitable peers for placement" + worst.text(placement.Tags))
-}
-
-func (o obstacle) text(tags []string) string {
-	switch o {
-	case tagsDiffer:
-		return fmt.Sprintf(", tags not matched ['%s']", strings.Join(tags, "', '"))
-	case noStorage:
-		return ", insufficient storage"
-	case tagNotUnique:
-		return ", server tag not unique"
-	case excluded:
-		return ", exclude tag set"
-	case tooManyGroups:
-		return ", miscellaneous issue"
+	if why.obstacles&tooManyGroups != 0 && len(r.Has) > 0 && len(r.Has) < r.Config.Replicas { // the stream is to grow
+		return nil, api.ErrInsufficientResources
 	}
-	return ""
+	return nil, api.ErrClusterNoPeers.With(why.String())
 }
 
 // rankClusters returns the clusters that may have the stream, the best one first.
@@ -115,16 +87,17 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// chooseServers returns servers of one cluster or, if there are not enough, nil and the obstacle.
-func chooseServers(servers []Server, cluster string, tags []string, r *Request) (chosen []string, why obstacle) {
+// chooseServers returns servers of one cluster, nil if there are not enough. It adds to why what
+// speaks against the others.
+func chooseServers(servers []Server, cluster string, tags []string, r *Request, why *refusal) (chosen []string) {
 	var fit []*Server
 	for i := range servers {
 		s := &servers[i]
-		if !strings.EqualFold(s.Cluster, cluster) {
+		if s.Cluster != cluster {
 			continue
 		}
-		if o := s.obstacle(tags, r); o != none {
-			why = max(why, o)
+		if o, tag := s.findObstacle(tags, r); o != none {
+			why.add(o, tag)
 		} else {
 			fit = append(fit, s)
 		}
@@ -137,61 +110,68 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request) 
 	for _, s := range fit {
 		if s.Gone && !slices.Contains(r.Has, s.Name) {
 			if absent++; 2*absent >= r.Config.Replicas { // a majority has to be there
+				why.add(offline, "")
 				break
 			}
 		}
 		if s.UniqueTag != "" {
 			tag, ok := s.uniqueTag()
 			if !ok || taken[tag] {
-				why = max(why, tagNotUnique)
+				why.add(tagNotUnique, "")
 				continue
 			}
 			taken[tag] = true
 		}
 		if chosen = append(chosen, s.Name); len(chosen) == max(r.Config.Replicas, 1) {
 			slices.Sort(chosen)
-			return chosen, none
+			return chosen
 		}
 	}
-	return nil, why
+	return nil
 }
 
-// obstacle returns why a server cannot have a copy, regardless of the other servers chosen.
-func (s *Server) obstacle(tags []string, r *Request) obstacle {
-	if !slices.Contains(r.Has, s.Name) {
-		if s.hasTag(noNewCopies) {
-			return excluded
-		}
-		if s.Full && r.Config.Replicas > 1 {
-			return tooManyGroups
-		}
-		if room := s.File; r.Config.MaxBytes > 0 {
-			if r.Config.Storage == api.MemoryStorage {
-				room = s.Memory
-			}
-			if r.Config.MaxBytes > room {
-				return noStorage
-			}
+// findObstacle returns the first reason why a server cannot have a copy, regardless of the other
+// servers chosen, and the placement's tag if that is the reason.
+func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string) {
+	has := slices.Contains(r.Has, s.Name)
+	if !has && s.hasTag(noNewCopies) {
+		return excluded, ""
+	}
+	if o, tag := s.matchTags(tags); o != none || has {
+		return o, tag
+	}
+	room := s.File
+	if r.Config.Storage == api.MemoryStorage {
+		room = s.Memory
+	}
+	switch {
+	case r.Config.MaxBytes > max(room, 0):
+		return noStorage, ""
+	case s.Full && r.Config.Replicas > 1:
+		return tooManyGroups, ""
+	}
+	return none, ""
+}
+
+// matchTags returns the first tag of a placement that a server lacks, or has although it is excluded.
+func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
+	for _, t := range tags {
+		switch name, unwanted := strings.CutPrefix(t, "!"); {
+		case unwanted && s.hasTag(name):
+			return tagUnwanted, name
+		case !unwanted && !s.hasTag(name):
+			return tagMissing, name
 		}
 	}
-	if !s.suits(tags) {
-		return tagsDiffer
-	}
-	return none
+	return none, ""
 }
 
-// suits reports whether a server has all tags of a placement, and none that it excludes.
-func (s *Server) suits(tags []string) bool {
-	return !slices.ContainsFunc(tags, func(t string) bool {
-		unwanted, ok := strings.CutPrefix(t, "!")
-		return s.hasTag(unwanted) == ok
-	})
-}
-
-// Suits reports whether a server of a cluster, with tags, is what a placement asks for.
+// Suits reports whether a server of a cluster, with tags, is what a placement asks for. Letter case
+// matters in the name of the cluster only. [JC-30]
 func Suits(cluster string, tags []string, p *api.Placement) bool {
 	s := Server{Tags: tags}
-	return (p.Cluster == "" || strings.EqualFold(p.Cluster, cluster)) && s.suits(p.Tags)
+	o, _ := s.matchTags(p.Tags)
+	return (p.Cluster == "" || p.Cluster == cluster) && o == none
 }
 
 func (s *Server) hasTag(tag string) bool {

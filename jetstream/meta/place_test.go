@@ -39,7 +39,13 @@ func TestPlace(t *testing.T) {
 		{name: "tags in any case", config: api.StreamConfig{Replicas: 2, Placement: &api.Placement{Tags: []string{"DISK:ssd"}}}, want: []string{"WEST-a", "WEST-b"}},
 		{name: "without a tag", config: api.StreamConfig{Placement: &api.Placement{Tags: []string{"!disk:hdd"}}}, want: []string{"WEST-b"}},
 		{name: "too few have the tags", config: api.StreamConfig{Replicas: 3, Placement: &api.Placement{Tags: []string{"disk:ssd", "!az:b"}}},
-			err: ", tags not matched ['disk:ssd', '!az:b']"},
+			err: ", tags not matched ['disk:ssd'], tags excluded ['az:b']"},
+		{name: "each server's first missing tag", config: api.StreamConfig{Placement: &api.Placement{Tags: []string{"disk:ssd", "gpu", "tpu"}}},
+			err: ", tags not matched ['disk:ssd', 'gpu']"},
+		{name: "all reasons", config: api.StreamConfig{MaxBytes: 2500, Placement: &api.Placement{Tags: []string{"disk:ssd"}}},
+			change: func(s *Server) { s.Tags = append(s.Tags, map[string]string{"WEST-a": "!jetstream"}[s.Name]) },
+			err:    ", exclude tag set, insufficient storage, tags not matched ['disk:ssd']"},
+		{name: "a cluster in another case", config: api.StreamConfig{Placement: &api.Placement{Cluster: "east"}}, err: ""},
 		{name: "only one disk is large enough", config: api.StreamConfig{MaxBytes: 2500}, want: []string{"WEST-c"}},
 		{name: "no memory is", config: api.StreamConfig{MaxBytes: 2500, Storage: api.MemoryStorage}, err: ", insufficient storage"},
 		{name: "one in each zone", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTag = "az:" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
@@ -50,7 +56,7 @@ func TestPlace(t *testing.T) {
 		{name: "one more copy", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a"}, want: []string{"EAST-a", "EAST-c"}},
 		{name: "while one of three is away", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
 		{name: "those that are there first", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b"}},
-		{name: "not without a majority", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Streams < 3 }, err: ""},
+		{name: "not without a majority", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Streams < 3 }, err: ", peer offline"},
 		{name: "max_ha_assets", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Full = true }, err: ", miscellaneous issue"},
 		{name: "one copy in spite of it", change: func(s *Server) { s.Full = true }, want: []string{"WEST-c"}},
 		{name: "where nobody is there", change: func(s *Server) { s.Gone = s.Cluster == "WEST" }, want: []string{"EAST-c"}},
@@ -68,5 +74,28 @@ func TestPlace(t *testing.T) {
 		if err != nil && (err.ErrCode != 10005 || err.Description != "no suitable peers for placement"+row.err) || err == nil && row.want == nil {
 			t.Errorf("%s: refused with %v, want %q", row.name, err, row.err)
 		}
+	}
+}
+
+// A stream that is to grow beyond max_ha_assets gets another error than a new one. [JC-31]
+func TestGrowingOntoFullServers(t *testing.T) {
+	servers := site()
+	for i := range servers {
+		servers[i].Full = true
+	}
+	_, err := Place(servers, &Request{Config: &api.StreamConfig{Replicas: 3}, Has: []string{"WEST-a"}})
+	if err != api.ErrInsufficientResources {
+		t.Errorf("refused with %v", err)
+	}
+}
+
+// The wish of a step-down names its cluster exactly, and its tags in any case. [JC-30] [JC-41]
+func TestSuits(t *testing.T) {
+	tags := []string{"disk:ssd"}
+	if !Suits("EAST", tags, &api.Placement{Cluster: "EAST", Tags: []string{"DISK:ssd"}}) {
+		t.Error("a tag in another case does not suit")
+	}
+	if Suits("EAST", tags, &api.Placement{Cluster: "east"}) {
+		t.Error("a cluster in another case suits")
 	}
 }
