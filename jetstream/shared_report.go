@@ -33,7 +33,8 @@ func (e *Engine) metaGroup() *api.MetaGroup {
 	return g
 }
 
-// listProblems returns what is wrong with the list of streams. [JC-102]
+// listProblems returns what is wrong with the list of streams. After a start that includes streams
+// which are not open yet: they cannot report their own problems. [JC-96] [JC-102]
 func (e *Engine) listProblems() []api.HealthProblem {
 	sh := e.shared.Load()
 	if sh == nil {
@@ -42,6 +43,9 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	st := sh.site.State()
 	if st.Usable && st.Leader != "" {
 		sh.leaderSeen.Store(time.Now().UnixNano())
+		if sh.opening.Load() || !sh.caughtUp.Load() && sh.streams.LacksCopy(e.opts.ServerName, func(group string) bool { return sh.copies.OfGroup(group) != nil }) {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
+		}
 		return nil
 	}
 	if time.Since(time.Unix(0, sh.leaderSeen.Load())) < sh.healthPatience() {

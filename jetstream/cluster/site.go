@@ -353,17 +353,6 @@ func (s *Site) Host() *quorum.Host { return s.driver.host }
 // State returns what is known of the list now.
 func (s *Site) State() *State { return s.state.Load() }
 
-// View calls f with the list, nil if there is none in use. f must not wait for anything.
-func (s *Site) View(f func(l *meta.List)) error {
-	return s.driver.call(func() {
-		if s.list == nil || !s.self.Usable {
-			f(nil)
-			return
-		}
-		f(s.list.List)
-	})
-}
-
 // Change calls f to change the list, which this server must lead, and returns when the change is
 // agreed on. f must change nothing if it returns an error, and must not block.
 func (s *Site) Change(f func(l *meta.List) error) error {

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -114,6 +115,16 @@ func (d *Directory) All() map[Key]*Listing {
 		}
 	}
 	return all
+}
+
+// LacksCopy reports whether a server should have a copy of a stream whose group is not open there.
+func (d *Directory) LacksCopy(server string, isOpen func(group string) bool) bool {
+	for _, l := range d.All() {
+		if l.Group != "" && slices.Contains(l.Members, server) && !isOpen(l.Group) {
+			return true
+		}
+	}
+	return false
 }
 
 // Clear forgets all streams, before the server joins another list.

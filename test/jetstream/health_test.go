@@ -1,0 +1,68 @@
+package jetstream_test
+
+import (
+	"net/http"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// readJsz returns a server's /jsz.
+func (s *sharedCluster) readJsz(i int) *api.Jsz {
+	s.t.Helper()
+	page := new(api.Jsz)
+	harness.GetJSON(s.t, s.servers[i], "/jsz", page)
+	return page
+}
+
+// A former standby holds its streams back while it waits for the server that it stood by for. It is not
+// healthy meanwhile, although the list has a leader. [JC-102]
+func TestServerThatHoldsItsStreamsIsNotHealthy(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.stop(2)
+	check(t, metafile.Write(vfs.OS{}, s.dirs[2], "leader", []byte(`{"leader":"AWAY"}`)))
+	s.start(2)
+	s.awaitHealth(2, "", http.StatusServiceUnavailable, "JetStream is still recovering meta layer")
+	s.awaitHealth(2, "?js-meta-only=1", http.StatusServiceUnavailable, "JetStream is still recovering meta layer")
+	s.awaitHealth(2, "?js-server-only=1", http.StatusOK, "ok")
+}
+
+// A server comes back with an empty disk. It is the same peer, no direct get finds less than there is,
+// and it has its copy by the time that /healthz says 200. [JC-6] [JC-91] [JC-96]
+func TestServerWithAnEmptyDiskIsHealthyOnceItHasAll(t *testing.T) {
+	t.Parallel()
+	const messages = 5
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3, AllowDirect: true}, messages)
+	s.awaitKeepers(3)
+	on := s.holders("S", 3)
+	leader, away := indexOf(on[0]), indexOf(on[1])
+	s.stop(away)
+	check(t, os.RemoveAll(s.dirs[away]))
+	s.start(away)
+	harness.Until(t, "the server is healthy", func() bool {
+		code, _ := harness.Get(t, s.servers[away], "/healthz")
+		if m, err := s.conns[leader].Request(api.Prefix+"DIRECT.GET.S.S", nil, time.Second); err == nil && string(m.Data) != "5" {
+			t.Fatalf("the last message is %q, with %v", m.Data, m.Header)
+		}
+		return code == http.StatusOK
+	})
+	if got := s.readJsz(away).Messages; got != messages {
+		t.Errorf("it is healthy with %d messages of %d", got, messages)
+	}
+	s.holders("S", 3)
+	ids := map[string]string{"N1": "xZ93l5JM", "N2": "gX64jrmD", "N3": "jaYVmptb"}
+	for _, r := range s.call(s.conns[leader], "STREAM.INFO.S", "").Cluster.Replicas {
+		if r.Peer != ids[r.Name] {
+			t.Errorf("%s is the peer %s", r.Name, r.Peer)
+		}
+	}
+}
