@@ -10,7 +10,7 @@ import (
 // Health is the answer of /healthz. [M-5]
 type Health struct {
 	Status     string        `json:"status"`
-	StatusCode int           `json:"status_code,omitempty"`
+	StatusCode int           `json:"status_code,omitempty"` // only where there is no HTTP status
 	Error      string        `json:"error,omitempty"`
 	Errors     []HealthError `json:"errors,omitempty"`
 	// Notices are conditions worth knowing that are no errors; with details only.
@@ -85,7 +85,7 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*Health, int) {
 		return h, code
 	}
 	if h != well {
-		h = &Health{Status: "error", StatusCode: code}
+		h = &Health{Status: "error"}
 	}
 	for _, a := range list {
 		e := HealthError{Type: a.Type, Account: a.Account, Stream: a.Stream, Consumer: a.Consumer, Error: a.Text}
@@ -101,7 +101,7 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*Health, int) {
 // unhealthy returns the answer for a problem: one text, or a list with details.
 func unhealthy(o HealthzOptions, code int, status string, e HealthError) (*Health, int) {
 	if o.Details {
-		return &Health{Status: "error", StatusCode: code, Errors: []HealthError{e}}, code
+		return &Health{Status: "error", Errors: []HealthError{e}}, code
 	}
 	return &Health{Status: status, Error: e.Error}, code
 }

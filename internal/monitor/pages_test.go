@@ -265,7 +265,7 @@ func TestHealthz(t *testing.T) {
 		"/healthz":                      {200, `{"status":"ok"}`},
 		"/healthz?stream=S":             {400, `{"status":"error","error":"\"account\" must not be empty when checking stream health"}`},
 		"/healthz?account=A&consumer=C": {400, `{"status":"error","error":"\"stream\" must not be empty when checking consumer health"}`},
-		"/healthz?stream=S&details=1": {400, `{"status":"error","status_code":400,"errors":[{"type":"BAD_REQUEST",` +
+		"/healthz?stream=S&details=1": {400, `{"status":"error","errors":[{"type":"BAD_REQUEST",` +
 			`"error":"\"account\" must not be empty when checking stream health"}]}`},
 	} {
 		if code, body, _ := b.get(path); code != row.code || body != row.body {
