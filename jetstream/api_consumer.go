@@ -189,6 +189,9 @@ func (r *request) consumerBy(run func(*stream.Stream, func()) error, fn func(s *
 
 // consumerInfo answers CONSUMER.INFO.
 func consumerInfo(r *request, a *api.ConsumerResponse) *api.Error {
+	if !api.Empty(r.payload) {
+		return api.ErrNotEmptyRequest
+	}
 	return r.consumerBy((*stream.Stream).Inspect, func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		a.ConsumerInfo = c.Info()
 		r.tenant.addCluster(s, a.ConsumerInfo)
@@ -219,15 +222,19 @@ func consumerNames(r *request, a *api.ConsumerNamesResponse) *api.Error {
 	return r.consumers(&a.Paged, api.NamesPage, func(_ *stream.Stream, c *consumer.Consumer) { a.Consumers = append(a.Consumers, c.Name()) })
 }
 
-// consumerList answers CONSUMER.LIST.
+// consumerList answers CONSUMER.LIST. In a cluster an unknown stream has an empty list. [JC-21]
 func consumerList(r *request, a *api.ConsumerListResponse) *api.Error {
 	a.Consumers = []*api.ConsumerInfo{}
-	return r.consumers(&a.Paged, api.ListPage, func(s *stream.Stream, c *consumer.Consumer) {
+	err := r.consumers(&a.Paged, api.ListPage, func(s *stream.Stream, c *consumer.Consumer) {
 		i := c.Info()
 		r.tenant.addCluster(s, i)
 		i.Config = c.Config()
 		a.Consumers = append(a.Consumers, i)
 	})
+	if sh := r.engine.shared.Load(); err == api.ErrStreamNotFound && sh != nil && sh.streams.Live(r.tenant.name, r.tokens[2]) == nil {
+		a.Limit, err = api.ListPage, nil
+	}
+	return err
 }
 
 // consumers calls fn for each consumer of the page that is asked for.

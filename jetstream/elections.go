@@ -1,9 +1,6 @@
 package jetstream
 
 import (
-	"fmt"
-	"slices"
-
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -11,29 +8,34 @@ import (
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // stepDown answers the LEADER.STEPDOWN calls. A stream and its consumers always share a leader;
-// with one replica nothing happens. [JC-40] [JC-42]
+// for a stream or consumer with one replica nothing happens, whatever is asked. [JC-40] [JC-42]
 func stepDown(r *request, a *api.SuccessResponse) *api.Error {
 	if r.engine.shared.Load() == nil {
 		return api.ErrClusterRequired
 	}
-	var q api.StepDownRequest
-	if err := api.DecodeOptional(r.payload, &q, true); err != nil {
-		return err
-	}
 	s, err := r.stream(3)
+	m := r.tenant.member(s)
 	if err == nil && len(r.tokens) > 4 {
-		found := false
-		if s.Inspect(func() { found = s.Consumer(r.tokens[4]) != nil }) != nil || !found {
-			err = api.ErrConsumerNotFound
+		copies := 0
+		failed := s.Inspect(func() {
+			if c := s.Consumer(r.tokens[4]); c != nil {
+				copies = max(c.Config().Copies(s.Config()), 1)
+			}
+		})
+		if failed != nil || copies == 0 {
+			return api.ErrConsumerNotFound
+		} else if copies == 1 {
+			m = nil
 		}
 	}
-	if m := r.tenant.member(s); err == nil && m != nil {
-		err = r.engine.shared.Load().handOverTo(m, &q)
+	if q := new(api.StepDownRequest); err == nil && m != nil {
+		if err = api.DecodeOptional(r.payload, q, true); err == nil {
+			err = r.engine.shared.Load().handOverTo(m, q)
+		}
 	}
 	a.Success = err == nil
 	return err
@@ -41,19 +43,7 @@ func stepDown(r *request, a *api.SuccessResponse) *api.Error {
 
 // handOverTo transfers a stream's leadership to a server that the request allows. [JC-41]
 func (sh *sharing) handOverTo(m *member.Member, q *api.StepDownRequest) *api.Error {
-	st := sh.site.State()
-	if err := st.CheckPreferred(sh.engine.opts.ServerName, q.Placement.Preferred); err != nil {
-		return err
-	}
-	copies := m.Copies()
-	if p := q.Placement.Preferred; p != "" && !slices.ContainsFunc(copies, func(c quorum.Copy) bool { return c.Server == p }) {
-		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q not known", p))
-	}
-	best := st.Successor(copies, q)
-	if best == "" || m.HandOver(best) != nil {
-		return api.ErrClusterNoPeers.With("no replacement peer connected")
-	}
-	return nil
+	return sh.site.State().HandOverStream(sh.engine.opts.ServerName, m.Copies(), q, m.HandOver)
 }
 
 // publishElected reports that this server leads a stream and its consumers, on the stream's

@@ -1,0 +1,56 @@
+package jetstream_test
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// A step-down of a stream or consumer with one copy succeeds without a look at its body, and the
+// stream stays where it is. [JC-40] [JC-42]
+func TestStepDownOfOneCopyDoesNothing(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "ONE"}, 0)
+	st := s.create(jetstream.StreamConfig{Name: "THREE", Replicas: 3}, 0)
+	for _, c := range []jetstream.ConsumerConfig{{Durable: "ONE", Replicas: 1}, {Durable: "THREE"}} {
+		must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), c))
+	}
+	const nobody = `{"placement":{"preferred":"N9"}}`
+	s.expectCode(s.conns[0], "STREAM.LEADER.STEPDOWN.ONE", `{"unknown":1}`, 0)
+	s.expectCode(s.conns[0], "STREAM.LEADER.STEPDOWN.THREE", `{"unknown":1}`, 10025)
+	s.expectCode(s.conns[0], "CONSUMER.LEADER.STEPDOWN.THREE.ONE", nobody, 0)
+	s.expectCode(s.conns[0], "CONSUMER.LEADER.STEPDOWN.THREE.THREE", nobody, 10005)
+	s.expectCode(s.conns[0], "CONSUMER.LEADER.STEPDOWN.THREE.NONE", nobody, 10014)
+}
+
+// In a cluster an unknown stream has an empty list of consumers, but no names. [JC-21]
+func TestConsumersOfAnUnknownStream(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 2, 0)
+	s.expectCode(s.conns[0], "CONSUMER.NAMES.NONE", "", 10059)
+	s.expectCode(s.conns[0], "CONSUMER.LIST.NONE", "", 0)
+	var page struct {
+		Limit     int
+		Consumers json.RawMessage
+	}
+	if harness.RequestJSON(t, s.conns[0], api.Prefix+"CONSUMER.LIST.NONE", "", &page); page.Limit != api.ListPage || string(page.Consumers) != "[]" {
+		t.Errorf("the list has %s, with the limit %d", page.Consumers, page.Limit)
+	}
+}
+
+// Consumer info takes no body, and says so before it looks for the consumer. [jetstream-api.md 1]
+func TestConsumerInfoWithABody(t *testing.T) {
+	t.Parallel()
+	nc := harness.Connect(t, harness.StartEmbedded(t, withStreams(t)))
+	for body, want := range map[string]int{`{"offset":1}`: 10038, "{}": 10059} {
+		var a apiAnswer
+		if harness.RequestJSON(t, nc, api.Prefix+"CONSUMER.INFO.S.C", body, &a); a.code() != want {
+			t.Errorf("with %s: error %v, want %d", body, a.Error, want)
+		}
+	}
+}
