@@ -208,7 +208,7 @@ func (sh *sharing) upkeep() {
 				sh.handOverAll() // an election may have chosen it again
 			}
 			if st := sh.site.State(); st.Usable && st.Leader != "" {
-				if !sh.caughtUp.Load() && !sh.opening.Load() && sh.changedStreams.Len() == 0 { // only here are all copies known to be open
+				if !sh.caughtUp.Load() && st.CaughtUp && !sh.opening.Load() && sh.changedStreams.Len() == 0 { // only here are all copies known to be open
 					sh.caughtUp.Store(!slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }))
 				}
 				sh.engine.eachStream(sh.offerStream)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
+	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -43,7 +44,8 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	st := sh.site.State()
 	if st.Usable && st.Leader != "" {
 		sh.leaderSeen.Store(time.Now().UnixNano())
-		if sh.opening.Load() || !sh.caughtUp.Load() && sh.streams.LacksCopy(e.opts.ServerName, func(group string) bool { return sh.copies.OfGroup(group) != nil }) {
+		isOpen := func(k meta.Key) bool { t := e.tenant(k.Account); return t != nil && t.stream(k.Stream) != nil }
+		if sh.opening.Load() || !sh.caughtUp.Load() && (!st.CaughtUp || sh.streams.LacksCopy(e.opts.ServerName, isOpen)) {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
 		}
 		return nil

@@ -92,6 +92,8 @@ type State struct {
 	Leads bool
 	// Usable is set when a majority of all servers has the list.
 	Usable bool
+	// CaughtUp is set once this server has had all that is agreed on of the list.
+	CaughtUp bool
 	// Members are the servers that keep the list, sorted. Present are the servers with streams that are
 	// present, sorted, followed by this one.
 	Members []string
@@ -481,11 +483,12 @@ func (s *Site) publishState() {
 		s.group, s.stale = s.driver.host.Group(s.self.List), true
 	}
 	old := s.State()
-	if !s.stale && (s.group == nil || s.group.Leader() == old.Leader && (s.group.Leads() && old.Usable) == old.Leads) {
+	caughtUp := s.group != nil && (old.CaughtUp || s.group.Current())
+	if !s.stale && caughtUp == old.CaughtUp && (s.group == nil || s.group.Leader() == old.Leader && (s.group.Leads() && old.Usable) == old.Leads) {
 		return
 	}
 	s.stale = false
-	next := new(State)
+	next := &State{CaughtUp: caughtUp}
 	if s.group != nil {
 		list := s.group.Members()
 		// Add all present servers first: a list with two of three could not survive losing one.

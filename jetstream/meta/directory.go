@@ -117,10 +117,10 @@ func (d *Directory) All() map[Key]*Listing {
 	return all
 }
 
-// LacksCopy reports whether a server should have a copy of a stream whose group is not open there.
-func (d *Directory) LacksCopy(server string, isOpen func(group string) bool) bool {
-	for _, l := range d.All() {
-		if l.Group != "" && slices.Contains(l.Members, server) && !isOpen(l.Group) {
+// LacksCopy reports whether a server should have a copy of a replicated stream that is not open there.
+func (d *Directory) LacksCopy(server string, isOpen func(k Key) bool) bool {
+	for k, l := range d.All() {
+		if l.Group != "" && slices.Contains(l.Members, server) && !isOpen(k) {
 			return true
 		}
 	}
