@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
+	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -33,7 +34,8 @@ func (e *Engine) metaGroup() *api.MetaGroup {
 	return g
 }
 
-// listProblems returns what is wrong with the list of streams. [JC-102]
+// listProblems returns what is wrong with the list of streams. After a start that includes streams
+// which are not open yet: they cannot report their own problems. [JC-96] [JC-102]
 func (e *Engine) listProblems() []api.HealthProblem {
 	sh := e.shared.Load()
 	if sh == nil {
@@ -42,6 +44,10 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	st := sh.site.State()
 	if st.Usable && st.Leader != "" {
 		sh.leaderSeen.Store(time.Now().UnixNano())
+		isOpen := func(k meta.Key) bool { t := e.tenant(k.Account); return t != nil && t.stream(k.Stream) != nil }
+		if sh.opening.Load() || !sh.caughtUp.Load() && (!st.CaughtUp || sh.streams.LacksCopy(e.opts.ServerName, isOpen)) {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
+		}
 		return nil
 	}
 	if time.Since(time.Unix(0, sh.leaderSeen.Load())) < sh.healthPatience() {
