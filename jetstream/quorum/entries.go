@@ -170,6 +170,9 @@ func (g *Group) passReply(m *pb.Message) {
 }
 
 func (g *Group) step(m *pb.Message) {
+	if m.GetType() == pb.MsgApp {
+		g.announced = m.GetCommit()
+	}
 	g.callLibrary(func() error {
 		_ = g.node.Step(m) // a message that it refuses counts as lost
 		return nil

@@ -38,6 +38,7 @@ type Group struct {
 	members   members       // as of applied
 	changes   []change      // behind the base of the log
 	installed uint64        // the machine has everything up to here, applied or not
+	announced uint64        // what the leader has last called agreed on; the library knows only the part that is here
 	waiting   []*pb.Message // to apply, while the machine is being installed
 
 	// Of a leader.
@@ -90,8 +91,11 @@ func (g *Group) Leader() string { return g.leader }
 func (g *Group) Members() []Member { return slices.Clone(g.members.list) }
 
 // Current reports whether this member has a leader and has applied everything that it knows to be
-// agreed on.
+// agreed on. A leader's heartbeat does not tell how much a member lacks; its entries do. [JC-91]
 func (g *Group) Current() bool {
+	if !g.leads && g.applied < max(g.announced, 1) {
+		return false
+	}
 	st := g.node.BasicStatus()
 	return g.err == nil && st.Lead != raft.None && !g.catchUp.needed && g.doubt == nil && g.applied == st.GetCommit()
 }

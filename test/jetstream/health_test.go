@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -34,8 +35,8 @@ func TestServerThatHoldsItsStreamsIsNotHealthy(t *testing.T) {
 	s.awaitHealth(2, "?js-server-only=1", http.StatusOK, "ok")
 }
 
-// A server comes back with an empty disk. It is the same peer, and has its copy by the time that
-// /healthz says 200. [JC-6] [JC-96]
+// A server comes back with an empty disk. It is the same peer, no direct get finds less than there is,
+// and it has its copy by the time that /healthz says 200. [JC-6] [JC-91] [JC-96]
 func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsCopy(t *testing.T) {
 	t.Parallel()
 	const messages = 5
@@ -49,12 +50,14 @@ func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsCopy(t *testing.T) {
 	s.start(away)
 	harness.Until(t, "the server is healthy", func() bool {
 		code, _ := harness.Get(t, s.servers[away], "/healthz")
+		if m, err := s.conns[leader].Request(api.Prefix+"DIRECT.GET.S.S", nil, time.Second); err == nil && string(m.Data) != "5" {
+			t.Fatalf("the last message is %q, with %v", m.Data, m.Header)
+		}
 		return code == http.StatusOK
 	})
-	if s.readJsz(away).Streams != 1 {
-		t.Error("it is healthy without its copy")
+	if got := s.readJsz(away).Messages; got != messages {
+		t.Errorf("it is healthy with %d messages of %d", got, messages)
 	}
-	harness.Until(t, "it has the messages", func() bool { return s.readJsz(away).Messages == messages })
 	s.holders("S", 3)
 	ids := map[string]string{"N1": "xZ93l5JM", "N2": "gX64jrmD", "N3": "jaYVmptb"}
 	for _, r := range s.call(s.conns[leader], "STREAM.INFO.S", "").Cluster.Replicas {
