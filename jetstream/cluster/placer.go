@@ -239,7 +239,7 @@ func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig
 	servers := p.Candidates(st)
 	if next.Replicas < l.Settings.Replicas {
 		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(l.Members, x.Name) })
-		r.Has = []string{leader}
+		r.Keeps = leader
 	}
 	return meta.Place(servers, r)
 }

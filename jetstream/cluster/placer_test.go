@@ -42,3 +42,16 @@ func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
 		})
 	}
 }
+
+// A stream may shrink on servers that have no room for a new copy, and keeps its leader's. [JC-33]
+func TestStreamShrinksOnFullServers(t *testing.T) {
+	var p Placer
+	st := &State{Members: []string{"A", "B", "C"}}
+	for _, name := range st.Members {
+		st.Present = append(st.Present, Member{Server: name, Place: Place{Full: true}})
+	}
+	l := &meta.Listing{Stream: &meta.Stream{Members: st.Members}, Settings: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
+	if got, err := p.PlaceUpdated(st, l, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
+		t.Errorf("it is on %v: %v", got, err)
+	}
+}

@@ -35,6 +35,8 @@ type Request struct {
 	Cluster string
 	// Has are servers that have a copy already: they keep it where they can.
 	Has []string
+	// Keeps is the one of them that keeps it before the others, "" for any.
+	Keeps string
 }
 
 // Place returns the servers for the copies of a stream, sorted by name. It prefers servers that
@@ -103,7 +105,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 		}
 	}
 	slices.SortFunc(fit, func(a, b *Server) int {
-		return cmp.Or(compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Gone, b.Gone), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(compareBool(b.Name == r.Keeps, a.Name == r.Keeps),
+			compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Gone, b.Gone), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
 	})
 	taken := make(map[string]bool) // unique tags
 	absent := 0
