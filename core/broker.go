@@ -29,6 +29,7 @@ type Broker struct {
 	processors int
 	nextID     atomic.Uint64
 	conns      sync.Map      // uint64 -> *Conn
+	routes     sync.Map      // *Conn -> nil: the routes that may be pinged
 	closing    atomic.Uint32 // close reason + 1 for every connection; 0 while open
 
 	mu       sync.Mutex // guards accounts against changes; reading needs no lock

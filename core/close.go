@@ -33,6 +33,7 @@ func (c *Conn) closeInline(reason protocol.CloseReason) {
 // flushAndClose writes what is left to write and closes the socket.
 func (c *Conn) flushAndClose(reason protocol.CloseReason) {
 	c.ping.stop()
+	c.broker.routes.Delete(c)
 	nc := c.Transport()
 	if err := nc.SetReadDeadline(time.Unix(1, 0)); err != nil {
 		c.broker.log.Debugf("%s - Read deadline: %v", c, err)

@@ -27,6 +27,9 @@ type pinger struct {
 	measured   time.Time // when the round trip was last known
 	heard      time.Time // when the peer last sent a PING
 	stopped    bool
+
+	pings, pongs uint64                   // sent and answered so far
+	awaited      map[uint64]chan struct{} // by the number of a PING; closed by its PONG, or by stop
 }
 
 // StartPing begins to ping every interval; more than max unanswered PINGs
@@ -39,6 +42,10 @@ func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
 	p.interval, p.max = interval, max
 	if p.stopped {
 		return
+	}
+	if c.Kind().IsRoute() && p.awaited == nil {
+		p.awaited = make(map[uint64]chan struct{})
+		c.broker.routes.Store(c, nil)
 	}
 	if interval <= 0 {
 		if p.timer != nil {
@@ -62,6 +69,10 @@ func (p *pinger) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopped = true
+	for _, answered := range p.awaited {
+		close(answered)
+	}
+	p.awaited = nil
 	if p.timer != nil {
 		p.timer.Stop()
 	}
@@ -87,6 +98,7 @@ func (c *Conn) pingDue() {
 			stale = true
 		} else {
 			p.unanswered++
+			p.pings++
 			p.sent = now
 		}
 	}
@@ -110,6 +122,7 @@ func (c *Conn) MeasureRTT() {
 	send := !p.stopped && p.unanswered == 0 && p.measured.IsZero()
 	if send {
 		p.unanswered++
+		p.pings++
 		p.sent = time.Now()
 	}
 	p.mu.Unlock()
@@ -128,7 +141,11 @@ func (c *Conn) EstimateRTT() {
 func (c *Conn) NotePong() {
 	p := &c.ping
 	p.mu.Lock()
-	p.unanswered = 0
+	p.unanswered, p.pongs = 0, min(p.pongs+1, p.pings)
+	if answered := p.awaited[p.pongs]; answered != nil {
+		close(answered)
+		delete(p.awaited, p.pongs)
+	}
 	now := time.Now()
 	if !p.sent.IsZero() {
 		p.measured = now
@@ -149,3 +166,27 @@ func (c *Conn) AnswerPing() {
 
 // RTT returns the round trip measured last, 0 when none was.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
+
+// AwaitRoutes waits, up to patience, for a round trip on every route. After it the other servers know
+// of all earlier subscriptions here, and what they had sent before has been published here. [JC-40]
+func (b *Broker) AwaitRoutes(patience time.Duration) {
+	var all []chan struct{}
+	for key := range b.routes.Range {
+		c, answered := key.(*Conn), make(chan struct{})
+		c.ping.mu.Lock()
+		if !c.ping.stopped {
+			c.ping.pings++
+			c.ping.awaited[c.ping.pings], all = answered, append(all, answered)
+		}
+		c.ping.mu.Unlock()
+		c.Send([]byte(protocol.PingLine))
+	}
+	late := time.After(patience)
+	for _, answered := range all {
+		select {
+		case <-answered:
+		case <-late:
+			return
+		}
+	}
+}

@@ -126,7 +126,7 @@ var graph = []layer{
 			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "jetstream/republish", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
 	},
 	{packages: []string{"jetstream/direct"}, may: []string{"core", "jetstream/api", "jetstream/republish", "jetstream/store", "jetstream/stream", "protocol"}},
-	{packages: []string{"jetstream/member"}, may: []string{"internal/group", "jetstream/api", "jetstream/entry", "jetstream/peers", "jetstream/quorum", "jetstream/replica", "jetstream/store/...", "jetstream/stream"}},
+	{packages: []string{"jetstream/member"}, may: []string{"core", "internal/gatewayreply", "internal/group", "jetstream/api", "jetstream/entry", "jetstream/peers", "jetstream/quorum", "jetstream/replica", "jetstream/store/...", "jetstream/stream"}},
 	{ // Streams out of a nats-server's files and out of backups.
 		packages: []string{"jetstream/takeover"},
 		may: []string{"core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/natsstore", "jetstream/layout", "jetstream/headers", "jetstream/consumer",

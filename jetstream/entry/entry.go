@@ -129,6 +129,16 @@ func Parse(b []byte) (notes []Note, changes []byte, err error) {
 	return notes, v.Rest, nil
 }
 
+// IDsIn returns the ids in notes: those of messages skipped for lack of interest.
+func IDsIn(notes []Note) (list []dedupe.Row) {
+	for _, n := range notes {
+		if n.Kind == ID {
+			list = append(list, n.ID)
+		}
+	}
+	return list
+}
+
 // packBytes is roughly how many bytes of notes Pack puts into an entry.
 const packBytes = 256 << 10
 

@@ -64,12 +64,15 @@ func (r *Registry) AnswerPeer(c *peers.Call) (any, *api.Error) {
 	return r.Answer(&q), nil
 }
 
-// Answer answers another server's question: with a message that is damaged there, or with the
-// result of a comparison.
+// Answer answers another server's question: with a message that is damaged there, with the
+// result of a comparison, or about a change of leader.
 func (r *Registry) Answer(q *replica.Question) *replica.Answer {
 	m := r.OfGroup(q.Group)
 	if m != nil && (q.Compared > 0 || q.Wrong) {
 		return m.answerComparison(q)
+	}
+	if m != nil && q.Relay != nil {
+		return &replica.Answer{Accepted: m.answerRelay(q.Relay)}
 	}
 	if m != nil {
 		return replica.AnswerQuestion(m.Stream.Messages.(*file.Store), q)

@@ -83,6 +83,14 @@ type Member struct {
 
 	lead uint64 // the term that the stream knows of; owned by its goroutine
 
+	gate gate
+	// follows is set once the stream has heard of a leader, so it has a goroutine.
+	follows atomic.Bool
+	// relaying has an element while this copy hands over, or takes over.
+	relaying  chan struct{}
+	givers    atomic.Int32 // calls of giveLead that have not ended
+	resigning atomic.Bool  // one of them is for Resign
+
 	lost time.Time // when ShouldReportLost last returned true; owned by its caller
 }
 
@@ -102,7 +110,7 @@ type answer struct {
 
 // New makes an open stream, which has not been started, a copy of its group.
 func New(s *stream.Stream, opt Options) (*Member, error) {
-	m := &Member{Stream: s, opt: opt, elected: make(chan struct{}, 1), answers: make(map[string]*answer)}
+	m := &Member{Stream: s, opt: opt, elected: make(chan struct{}, 1), relaying: make(chan struct{}, 1), answers: make(map[string]*answer)}
 	m.state.Store(&Leadership{Since: time.Now().UTC()})
 	m.unsaved.Store(1)
 	m.healFromOthers()
@@ -204,42 +212,6 @@ func (m *Member) AwaitFounded(patience time.Duration) bool {
 	case <-time.After(patience):
 		return false
 	}
-}
-
-// HandOver transfers leadership to the named server or, if server is empty, to the one with the
-// longest log, once the copies know of everything that this one has delivered.
-func (m *Member) HandOver(server string) error {
-	done := make(chan error, 1)
-	m.handOver(server, done)
-	select {
-	case err := <-done:
-		return err
-	case <-time.After(handOverPatience):
-		return errBusy
-	}
-}
-
-var errBusy = errors.New("the stream has too much to do to hand over")
-
-// Resign implements quorum.Resigner.
-func (m *Member) Resign() { m.handOver("", make(chan error, 1)) }
-
-// Stay implements quorum.Resigner.
-func (m *Member) Stay() { m.runInTurn(true, func() error { return nil }) }
-
-func (m *Member) handOver(server string, done chan<- error) {
-	m.Stream.RunBetweenTurns(false, func() {
-		m.copy.HandOver(func() error {
-			err := m.runOnGroups(func() error {
-				if m.group == nil || m.term == 0 {
-					return quorum.ErrNotLeader
-				}
-				return m.group.HandOver(server)
-			})
-			done <- err
-			return err
-		})
-	})
 }
 
 // Copies returns the other members of the group.
@@ -414,7 +386,8 @@ func (m *Member) serveHeld() {
 	term := m.term
 	m.runInTurn(false, func() error {
 		m.lead = term
-		if err := m.copy.Lead(); err != nil {
+		defer m.gate.noteSettled()
+		if err := m.copy.Lead(m.takeSubscriptions()...); err != nil {
 			return err
 		}
 		if m.opt.CanCompare() {
@@ -448,7 +421,12 @@ func (m *Member) Follow(leader string) {
 	m.term = 0
 	m.held.Store(false)
 	m.runInTurn(false, func() error {
+		if m.lead != 0 {
+			m.keepSubscriptions()
+			defer m.gate.noteSettled()
+		}
 		m.lead = 0
+		m.follows.Store(true)
 		m.state.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
 		return m.copy.Follow()
 	})

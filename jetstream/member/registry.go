@@ -86,7 +86,10 @@ func (r *Registry) HandOver() {
 		}
 	}
 	deadline := time.Now().Add(handOverPatience)
-	for r.CountLed() > 0 && time.Now().Before(deadline) {
+	for slices.ContainsFunc(r.All(), (*Member).isNeeded) && time.Now().Before(deadline) {
 		<-time.After(quorum.TickInterval / 10)
 	}
 }
+
+// isNeeded reports whether this copy leads, or has publishes to pass on to its successor.
+func (m *Member) isNeeded() bool { return m.Leadership().Leads || m.givers.Load() > 0 }

@@ -21,6 +21,11 @@ type Question struct {
 	Compared uint64 `json:"compared,omitempty"`
 	// Wrong informs the copy that led at the comparison that it differs from the majority.
 	Wrong bool `json:"wrong,omitempty"`
+
+	// These are about a change of leader instead (leader.go). Earlier versions ignore them, and answer
+	// that they have no message 0.
+	Relay *Relay `json:"relay,omitempty"`
+	Pulls *Pulls `json:"pulls,omitempty"`
 }
 
 // Answer is what the other copy has: the message and some that follow it. It is empty if that copy
@@ -33,6 +38,9 @@ type Answer struct {
 
 	Compared bool    `json:"compared,omitempty"` // the copy has done that comparison
 	Differs  *Totals `json:"differs,omitempty"`  // what it had, nil for the same as its leader
+
+	Accepted bool     `json:"accepted,omitempty"` // the copy takes part in that Relay
+	Replies  [][]byte `json:"replies,omitempty"`  // of the Pulls that it was told of
 }
 
 const (

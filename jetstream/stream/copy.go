@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/queue"
 	"github.com/midge-nats/midge/jetstream/dedupe"
 	"github.com/midge-nats/midge/jetstream/entry"
@@ -114,7 +115,7 @@ func (c *Copy) Redo(index uint64, text []byte) error {
 // may be older, and the messages themselves may be gone.
 func (c *Copy) Recall(text []byte) error {
 	notes, changes, err := entry.Parse(text)
-	came := idsIn(notes)
+	came := entry.IDsIn(notes)
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { came = append(came, idOf(m)) })
 	}
@@ -134,12 +135,13 @@ func (c *Copy) Compare() {
 	}
 }
 
-// Lead makes this copy the leader: the stream serves, and its consumers deliver.
-func (c *Copy) Lead() error {
+// Lead makes this copy the leader: the stream serves, and its consumers deliver. It takes over
+// before, which are subscriptions to its subjects.
+func (c *Copy) Lead(before ...*core.Subscription) error {
 	s := c.stream
 	s.unsubscribe()
 	s.lead()
-	if err := errors.Join(s.RecoverConsumers(), s.Serve()); err != nil {
+	if err := errors.Join(s.RecoverConsumers(), s.Serve(before...)); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
 	s.Resume()

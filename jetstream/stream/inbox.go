@@ -15,6 +15,7 @@ import (
 // until the end of the turn that takes the item.
 type item struct {
 	kind     itemKind
+	again    bool // a publish that was diverted before
 	subject  []byte
 	reply    []byte
 	header   []byte

@@ -137,18 +137,8 @@ func (s *Stream) redo(index uint64, text []byte) error {
 			}
 		}
 	}
-	s.dedupe.RememberAll(append(came, idsIn(notes)...))
+	s.dedupe.RememberAll(append(came, entry.IDsIn(notes)...))
 	return entry.Compare(index, notes, s.Messages)
-}
-
-// idsIn returns the ids in notes: those of messages skipped for lack of interest.
-func idsIn(notes []entry.Note) (list []dedupe.Row) {
-	for _, n := range notes {
-		if n.Kind == entry.ID {
-			list = append(list, n.ID)
-		}
-	}
-	return list
 }
 
 // idOf returns a message's id.

@@ -127,7 +127,7 @@ func (s *Stream) Serve(before ...*core.Subscription) error {
 			s.subs = append(s.subs, before[i])
 			continue
 		}
-		sub, err := s.Env.Account.HandleImporting(subj, "", s.ingest)
+		sub, err := s.Subscribe(subj)
 		if err != nil {
 			return err
 		}
@@ -141,6 +141,11 @@ func (s *Stream) Serve(before ...*core.Subscription) error {
 	return err
 }
 
+// Subscribe has the messages of a subject put into the inbox.
+func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
+	return s.Env.Account.HandleImporting(subj, "", s.ingest)
+}
+
 // StopServing ends the subscriptions.
 func (s *Stream) StopServing() {
 	s.stopping.Store(true)
@@ -148,12 +153,17 @@ func (s *Stream) StopServing() {
 }
 
 func (s *Stream) unsubscribe() {
-	s.subsMu.Lock()
-	defer s.subsMu.Unlock()
-	for _, sub := range s.subs {
+	for _, sub := range s.TakeSubscriptions() {
 		s.Env.Account.Unhandle(sub)
 	}
-	s.subs = nil
+}
+
+// TakeSubscriptions leaves the stream's subscriptions to the caller, who has to end them.
+func (s *Stream) TakeSubscriptions() (subs []*core.Subscription) {
+	s.subsMu.Lock()
+	defer s.subsMu.Unlock()
+	subs, s.subs = s.subs, nil
+	return subs
 }
 
 // Stop stops the goroutine after it has drained the inbox.

@@ -43,8 +43,7 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 
 // Resubscribe updates the subscriptions to match the configuration.
 func (s *Stream) Resubscribe() error {
-	old := s.subs
-	s.subs = nil
+	old := s.TakeSubscriptions()
 	if err := s.Serve(old...); err != nil {
 		return err
 	}

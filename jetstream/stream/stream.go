@@ -73,6 +73,8 @@ type Stream struct {
 	agreed  uint64     // of the last turn that is agreed on
 	dedupe  dedupe.IDs // message ids, those of messages that are gone too
 
+	divert Diverter // nil except around a change of leader
+
 	subsMu    sync.Mutex           // guards subs where the stream has copies
 	subs      []*core.Subscription // of the stream's subjects
 	transform *subject.Transform   // of incoming subjects, nil for none
@@ -287,7 +289,7 @@ func (s *Stream) commitTurn() {
 func (s *Stream) handle(it *item) {
 	switch it.kind {
 	case itemPublish:
-		if !s.isLeading() { // queued before the leader changed; the client retries
+		if s.divert != nil && s.isDiverted(it) || !s.isLeading() { // it is stored later, or the client retries
 			s.finishTraced(&publication{item: it}, trace.Outcome{Error: ErrNotLeader.Error()})
 			return
 		}

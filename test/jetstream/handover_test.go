@@ -1,0 +1,163 @@
+package jetstream_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// ackPatience is how long a publisher waits for an acknowledgement.
+const ackPatience = 10 * time.Second
+
+// publishers publish to the stream S with plain requests, and never repeat one.
+type publishers struct {
+	*sharedCluster
+	acked   atomic.Uint64
+	ended   atomic.Bool
+	workers sync.WaitGroup
+}
+
+// startPublishers makes the stream, with three copies.
+func startPublishers(s *sharedCluster) *publishers {
+	s.t.Helper()
+	cfg := jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Replicas: 3, MaxMsgs: 1000}
+	must[jetstream.Stream](s.t)(s.clients[0].CreateStream(s.t.Context(), cfg))
+	p := &publishers{sharedCluster: s}
+	s.leaderOf("S", 3)
+	for _, nc := range s.conns {
+		s.await("each server knows the way to the stream", func() error {
+			_, err := nc.Request("s.first", nil, ackPatience)
+			return err
+		})
+		p.acked.Add(1)
+	}
+	s.t.Cleanup(p.stopPublishing)
+	return p
+}
+
+// publishOn starts a publisher on a server that has up to window messages under way. Each has to be
+// acknowledged once, and they have to be stored in their order.
+func (p *publishers) publishOn(server, window int) {
+	nc, inbox := p.conns[server], nats.NewInbox()+"."
+	acks := must[*nats.Subscription](p.t)(nc.SubscribeSync(inbox + "*"))
+	p.workers.Go(func() {
+		var stored []uint64 // the sequence of each message
+		for answered := 0; ; answered++ {
+			for len(stored) < answered+window && !p.ended.Load() {
+				_ = nc.PublishRequest("s.x", fmt.Sprint(inbox, len(stored)), nil) // or its acknowledgement is missed
+				stored = append(stored, 0)
+			}
+			if answered == len(stored) {
+				break
+			}
+			var ack struct{ Seq uint64 }
+			m, err := acks.NextMsg(ackPatience)
+			if err != nil || json.Unmarshal(m.Data, &ack) != nil || ack.Seq == 0 {
+				p.t.Errorf("a publisher on N%d is answered with %+v, %v", server+1, m, err)
+				continue
+			}
+			n, _ := strconv.Atoi(m.Subject[len(inbox):])
+			if stored[n] != 0 {
+				p.t.Errorf("a message from N%d is stored as %d and as %d", server+1, stored[n], ack.Seq)
+			}
+			stored[n] = ack.Seq
+			p.acked.Add(1)
+		}
+		if !slices.IsSorted(slices.DeleteFunc(stored, func(seq uint64) bool { return seq == 0 })) {
+			p.t.Errorf("the messages of a publisher on N%d are stored out of order", server+1)
+		}
+	})
+}
+
+func (p *publishers) stopPublishing() {
+	p.ended.Store(true)
+	p.workers.Wait()
+}
+
+// awaitInfo asks a server about the stream until it has a leader other than the one named.
+func (p *publishers) awaitInfo(server int, not string) (info *jetstream.StreamInfo) {
+	p.t.Helper()
+	harness.Until(p.t, "another server leads", func() bool {
+		ctx, cancel := context.WithTimeout(p.t.Context(), time.Second)
+		defer cancel()
+		st, err := p.clients[server].Stream(ctx, "S")
+		if err == nil {
+			info = st.CachedInfo()
+		}
+		return err == nil && info.Cluster.Leader != "" && info.Cluster.Leader != not
+	})
+	return info
+}
+
+// awaitMore waits until the publishers have made some progress.
+func (p *publishers) awaitMore() {
+	p.t.Helper()
+	n := p.acked.Load()
+	harness.Until(p.t, "more is acknowledged", func() bool { return p.acked.Load() > n+100 })
+}
+
+// checkStored ends the publishers. The stream has to have taken what was acknowledged, and no more.
+func (p *publishers) checkStored(server int) {
+	p.t.Helper()
+	p.stopPublishing()
+	if last := p.awaitInfo(server, "").State.LastSeq; last != p.acked.Load() {
+		p.t.Errorf("%d messages are acknowledged, and %d stored", p.acked.Load(), last)
+	}
+}
+
+// The leader of a stream steps down again and again, while clients of all servers publish, one of them a
+// server without a copy. Other subscribers draw each message to every server, whichever leads.
+// No publish fails, none is stored twice, and each client's keep their order. [JC-40]
+func TestPublishesThroughStepDowns(t *testing.T) {
+	for _, watched := range []bool{false, true} {
+		t.Run(fmt.Sprint("watched=", watched), func(t *testing.T) {
+			p := startPublishers(startSharing(t, 4, 0))
+			for i, nc := range p.conns {
+				if watched {
+					must[*nats.Subscription](t)(nc.Subscribe("s.x", func(*nats.Msg) {}))
+				}
+				p.publishOn(i, 1)
+				p.publishOn(i, 16)
+			}
+			leader := p.awaitInfo(0, "").Cluster.Leader
+			for range 10 {
+				p.awaitMore()
+				must[*nats.Msg](t)(p.conns[0].Request("$JS.API.STREAM.LEADER.STEPDOWN.S", nil, ackPatience))
+				leader = p.awaitInfo(0, leader).Cluster.Leader
+			}
+			p.checkStored(0)
+		})
+	}
+}
+
+// The server that leads a stream is stopped, at once or gently. The clients of the others notice
+// nothing. [JC-92] [JC-93]
+func TestPublishesThroughAShutdown(t *testing.T) {
+	for name, end := range map[string]func(harness.Server, testing.TB){"stop": harness.Server.Stop, "lame duck": harness.Server.LameDuck} {
+		t.Run(name, func(t *testing.T) {
+			p := startPublishers(startSharing(t, 3, 0))
+			leader := p.leaderOf("S", 3)
+			other := (leader + 1) % 3
+			for _, i := range []int{other, (leader + 2) % 3} {
+				p.publishOn(i, 1)
+				p.publishOn(i, 16)
+			}
+			p.awaitMore()
+			end(p.servers[leader], t)
+			p.awaitInfo(other, fmt.Sprint("N", leader+1))
+			p.awaitMore()
+			p.checkStored(other)
+		})
+	}
+}
