@@ -38,6 +38,7 @@ type pull struct {
 	got     int   // messages delivered
 	expires int64 // Unix nanoseconds, 0 for never
 	beat    int64 // next heartbeat, 0 for never
+	seen    bool  // by EachLongPull
 }
 
 // pulls are the requests of a consumer, in the order in which they are served.
@@ -45,11 +46,13 @@ type pulls struct {
 	list   []*pull
 	expiry clock.Timer
 	pin    pin
+	env    *Env
 }
 
 func (q *pulls) begin(c *Consumer) {
 	q.expiry.Fire = func(now int64) { q.expire(c, now) }
 	q.pin.begin(c)
+	q.env = c.env
 }
 
 func (q *pulls) len() int { return len(q.list) }
@@ -111,6 +114,7 @@ func (c *Consumer) handlePull(m *Message) {
 		c.env.Clock.SetBefore(&q.expiry, p.beat)
 	}
 	q.list = append(q.list, p)
+	q.noteChange()
 	q.pin.noteRequest(c, p)
 	if c.Paused() {
 		q.endNoWait(c)
@@ -254,6 +258,7 @@ func (q *pulls) send(c *Consumer, d delivery) {
 
 // remove takes a pull out.
 func (q *pulls) remove(i int) {
+	q.noteChange()
 	copy(q.list[i:], q.list[i+1:])
 	q.list[len(q.list)-1] = nil
 	q.list = q.list[:len(q.list)-1]
@@ -332,6 +337,7 @@ func (q *pulls) end(c *Consumer, line string, pending bool) {
 	c.env.Clock.Stop(&q.expiry)
 	q.pin.stop(c)
 	for _, p := range q.list {
+		q.noteChange()
 		if pending {
 			c.finishPull(p, line)
 		} else {
@@ -339,4 +345,23 @@ func (q *pulls) end(c *Consumer, line string, pending bool) {
 		}
 	}
 	q.list = nil
+}
+
+// noteChange reports that a pull has come or gone, if anybody watches.
+func (q *pulls) noteChange() {
+	if changed := q.env.PullsChanged; changed != nil {
+		changed()
+	}
+}
+
+// EachLongPull calls f with the reply subject, which is immutable, of each pull that was waiting at
+// the last call already. It reports whether there are newer ones. [JC-52]
+func (c *Consumer) EachLongPull(f func(reply []byte)) (newer bool) {
+	for _, p := range c.pulls.list {
+		if p.seen {
+			f(p.reply)
+		}
+		newer, p.seen = newer || !p.seen, true
+	}
+	return newer
 }

@@ -79,6 +79,8 @@ type Env struct {
 	MaxPayload    int64 // the server's, in bytes
 	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
 	MaxAckPending func() int
+	// PullsChanged, unless nil, is called when a pull begins or ceases to wait. It must cost next to nothing.
+	PullsChanged func()
 }
 
 // Change is a change of a consumer's state.

@@ -91,7 +91,7 @@ func (m *Member) giveLead(server string, begun chan<- error) {
 		m.awaitTurn(func() { term = m.closeGate(r) })
 	}
 	if term == 0 || !m.sendStep(successor, &replica.Relay{Step: replica.StepExpect, ID: r.id, Leader: m.opt.Server, Term: term}) {
-		m.resumeStoring(r, term) // without a relay, as to an earlier version
+		m.resumeStoring(r, term)        // without a relay, as to an earlier version
 		_ = m.Stream.Inspect(func() {}) // what was held is stored first
 		begun <- m.transferLead(server)
 		return

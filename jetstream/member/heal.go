@@ -74,6 +74,9 @@ func (r *Registry) Answer(q *replica.Question) *replica.Answer {
 	if m != nil && q.Relay != nil {
 		return &replica.Answer{Accepted: m.answerRelay(q.Relay)}
 	}
+	if m != nil && q.Pulls != nil {
+		return &replica.Answer{Replies: m.pulls.answer(q.Pulls)}
+	}
 	if m != nil {
 		return replica.AnswerQuestion(m.Stream.Messages.(*file.Store), q)
 	}

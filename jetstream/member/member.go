@@ -83,7 +83,8 @@ type Member struct {
 
 	lead uint64 // the term that the stream knows of; owned by its goroutine
 
-	gate gate
+	pulls pulls
+	gate  gate
 	// follows is set once the stream has heard of a leader, so it has a goroutine.
 	follows atomic.Bool
 	// relaying has an element while this copy hands over, or takes over.
@@ -116,6 +117,7 @@ func New(s *stream.Stream, opt Options) (*Member, error) {
 	m.healFromOthers()
 	var err error
 	m.copy, err = s.Share(proposer{m}, func(err error) { m.opt.Groups.Enqueue(func() { m.closeFailed(err) }) })
+	m.watchPulls()
 	return m, err
 }
 
@@ -352,6 +354,7 @@ func (m *Member) Maintain() {
 	m.reportFetched()
 	m.settleDifference()
 	m.answerDirect()
+	m.remindOfPulls()
 }
 
 // answerDirect lets a copy that is current start answering direct gets.
@@ -393,6 +396,7 @@ func (m *Member) serveHeld() {
 		if m.opt.CanCompare() {
 			m.copy.Compare()
 		}
+		m.endFormerPulls(term)
 		m.opt.Led()
 		m.state.Store(&Leadership{Leader: m.opt.Server, Leads: true, Since: time.Now().UTC()})
 		return nil

@@ -85,6 +85,8 @@ type trio struct {
 	copies  [3]Registry
 	answers chan string // to publishers
 	old     atomic.Bool // there are servers that know nothing of comparing
+	// asked sees each question to another copy, and reports whether that gets and understands it.
+	asked atomic.Pointer[func(server string, q *replica.Question) bool]
 	// unsynced is set if acknowledgements do not wait for the disk.
 	unsynced bool
 
@@ -152,6 +154,9 @@ func (x *trio) start(i int) {
 		Server: fmt.Sprint("N", i), Group: groupName, Groups: site, Led: func() {}, Ended: func() {},
 		CanCompare: func() bool { return !x.old.Load() },
 		Ask: func(server string, q *replica.Question, a *replica.Answer) error {
+			if f := x.asked.Load(); f != nil && !(*f)(server, q) {
+				return nil
+			}
 			*a = *x.copies[server[1]-'0'].Answer(q)
 			return nil
 		},

@@ -49,6 +49,12 @@ func (m *Member) takeLead(r *relay, from *replica.Relay) {
 	})
 }
 
+// isTakingOver reports whether this copy is the successor in a relay.
+func (g *gate) isTakingOver() (takes bool) {
+	g.change(func() { takes = g.relay != nil && !g.relay.gives })
+	return takes
+}
+
 // isComplete reports whether the leader has passed on all that it has held.
 func (g *gate) isComplete(r *relay) (complete bool) {
 	g.change(func() { complete = r.complete })

@@ -163,6 +163,17 @@ func (c *Copy) HandOver(next func() error) {
 	}
 }
 
+// WatchPulls sets the consumers' Env.PullsChanged. Call it before the stream starts.
+func (c *Copy) WatchPulls(changed func()) { c.stream.consumerEnv.PullsChanged = changed }
+
+// EachLongPull is that of all consumers.
+func (c *Copy) EachLongPull(f func(reply []byte)) (newer bool) {
+	for _, x := range c.stream.consumers {
+		newer = x.EachLongPull(f) || newer
+	}
+	return newer
+}
+
 // AnswerDirect lets a follower answer direct gets, which it keeps doing when its leader is gone.
 func (c *Copy) AnswerDirect() error {
 	s := c.stream

@@ -65,7 +65,7 @@ func (p *publishers) publishOn(server, window int) {
 			m, err := acks.NextMsg(ackPatience)
 			if err != nil || json.Unmarshal(m.Data, &ack) != nil || ack.Seq == 0 {
 				p.t.Errorf("a publisher on N%d is answered with %+v, %v", server+1, m, err)
-				continue
+				return
 			}
 			n, _ := strconv.Atoi(m.Subject[len(inbox):])
 			if stored[n] != 0 {

@@ -1,0 +1,43 @@
+package crash_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// A pull waits, with heartbeats to tell for how long, when its leader is killed. The next leader tells it
+// to ask again. [JC-48] [JC-52]
+func TestPullOutlivesAKilledLeader(t *testing.T) {
+	x := startTrio(t, "2m")
+	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	x.whole()
+	c, err := s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy})
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader := int(c.CachedInfo().Cluster.Leader[1] - '1')
+	nc := x.near[(leader+1)%3].Conn()
+	harness.Until(t, "the client's server knows the consumer", func() bool {
+		_, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", []byte(`{"no_wait":true}`), time.Second)
+		return err == nil
+	})
+	waits := harness.Subscribe(t, nc, "waits")
+	if err := nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", "waits", []byte(`{"expires":600000000000,"idle_heartbeat":500000000}`)); err != nil {
+		t.Fatal(err)
+	}
+	for range 4 {
+		harness.Next(t, waits)
+	}
+	harness.Kill(t, x.servers[leader])
+	m := harness.Next(t, waits)
+	for m.Header.Get("Status") == "100" {
+		m = harness.Next(t, waits)
+	}
+	if m.Header.Get("Status") != "409" || m.Header.Get("Description") != "Leadership Change" {
+		t.Errorf("the pull is answered with %v", m.Header)
+	}
+}
