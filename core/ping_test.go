@@ -254,3 +254,31 @@ func TestReadLoopBuffers(t *testing.T) {
 		}
 	})
 }
+
+// AwaitRoutes returns with the answer to its own PING and not with that to an earlier one. It gives up on a
+// route that is silent, and does not wait for one that closes. [JC-40]
+func TestAwaitRoutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := serve(t)
+		l.conn.kind.Store(uint32(KindRoute))
+		l.conn.StartPing(time.Hour, 2, false)
+		l.conn.kind.Store(uint32(KindClient))
+		l.done.Go("read", func() { _, _ = io.Copy(io.Discard, l.r) })
+		expectWait := func(want time.Duration, eachSecond ...func()) {
+			t.Helper()
+			for i, f := range eachSecond {
+				time.AfterFunc(time.Duration(i+1)*time.Second, f)
+			}
+			start := time.Now()
+			if l.conn.broker.AwaitRoutes(time.Minute); time.Since(start) != want {
+				t.Errorf("it waits for %v, want %v", time.Since(start), want)
+			}
+		}
+		l.conn.MeasureRTT()
+		expectWait(2*time.Second, l.conn.NotePong, l.conn.NotePong)
+		expectWait(time.Minute)
+		expectWait(time.Second, func() { l.conn.Close(protocol.ServerShutdown) })
+		expectWait(0)
+		l.done.Wait()
+	})
+}
