@@ -32,7 +32,10 @@ type publishers struct {
 func startPublishers(s *sharedCluster) *publishers {
 	s.t.Helper()
 	cfg := jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Replicas: 3, MaxMsgs: 1000}
-	must[jetstream.Stream](s.t)(s.clients[0].CreateStream(s.t.Context(), cfg))
+	s.await("the servers know of each other", func() error {
+		_, err := s.clients[0].CreateStream(s.t.Context(), cfg)
+		return err
+	})
 	p := &publishers{sharedCluster: s}
 	s.leaderOf("S", 3)
 	for _, nc := range s.conns {
