@@ -71,6 +71,7 @@ func TestHandOverToAnEarlierVersion(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.handOverWith(func(replica.Step) bool {
 			x.send(0, "s.x", "", "held")
+			synctest.Wait()
 			return false
 		})
 		if x.expectStored("held"); !x.members[1].Leadership().Leads {
