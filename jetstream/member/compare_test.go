@@ -60,7 +60,7 @@ func TestCopyThatDiffersIsReplaced(t *testing.T) {
 			}
 			for _, i := range altered {
 				x.stop(i)
-				x.copies[i] = Registry{}
+				x.copies[i].Remove(x.members[i])
 				x.remove(i, 7)
 				x.start(i)
 				if found, err := x.members[i].Restart(); err != nil || !found {

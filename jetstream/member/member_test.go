@@ -330,7 +330,7 @@ func TestRottenMessageComesBack(t *testing.T) {
 		}
 		<-time.After(10 * time.Second) // all copies are there
 		x.stop(1)
-		x.copies[1] = Registry{}
+		x.copies[1].Remove(x.members[1])
 		if n := x.rot(1, "text 7"); n != 1 {
 			t.Fatalf("the message is on the disk %d times", n)
 		}

@@ -28,7 +28,7 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		}
 		<-time.After(10 * time.Second) // all copies are there
 		x.stop(0)
-		x.copies[0] = Registry{}
+		x.copies[0].Remove(x.members[0])
 		for n := 20; n < 40; n++ {
 			x.publish(fmt.Sprint("text ", n))
 		}
@@ -54,7 +54,8 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		disk := x.disks[0].Crash(rand.New(rand.NewPCG(1, 1)))
 		x.stop(0)
 		x.setLost(nil)
-		x.disks[0], x.copies[0] = disk, Registry{}
+		x.disks[0] = disk
+		x.copies[0].Remove(x.members[0])
 		restart()
 		<-time.After(10 * time.Second)
 		if st := x.brokers[0].stream.Messages.State(); st.Messages != 40 || st.LastSeq != 40 {

@@ -22,7 +22,8 @@ func (x *trio) cutPower(rng *rand.Rand, servers ...int) {
 	}
 	for n, i := range servers {
 		x.stop(i)
-		x.disks[i], x.copies[i] = disks[n], Registry{}
+		x.disks[i] = disks[n]
+		x.copies[i].Remove(x.members[i])
 	}
 	x.setLost(nil)
 }
