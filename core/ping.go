@@ -42,6 +42,9 @@ func (c *Conn) StartPing(interval time.Duration, max int, early bool) {
 	if p.stopped {
 		return
 	}
+	if c.Kind().IsRoute() {
+		c.broker.routes.Store(c, nil)
+	}
 	if interval <= 0 {
 		if p.timer != nil {
 			p.timer.Stop()
@@ -64,9 +67,20 @@ func (p *pinger) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopped = true
+	for len(p.awaited) > 0 {
+		p.endOldestLocked()
+	}
 	if p.timer != nil {
 		p.timer.Stop()
 	}
+}
+
+// endOldestLocked ends the wait for the oldest PING without a PONG.
+func (p *pinger) endOldestLocked() {
+	if done := p.awaited[0]; done != nil {
+		close(done)
+	}
+	p.awaited = p.awaited[1:]
 }
 
 // pingDue sends a PING unless the peer was active within the interval, or closes
@@ -121,11 +135,13 @@ func (c *Conn) MeasureRTT() {
 }
 
 // Probe sends a PING and returns a channel that its PONG closes: the peer has then processed all that
-// was sent before. The channel stays open if the connection ends first.
+// was sent before. The end of the connection closes it too.
 func (c *Conn) Probe() <-chan struct{} {
 	done := make(chan struct{})
 	c.ping.mu.Lock()
-	c.ping.awaited = append(c.ping.awaited, done)
+	if c.ping.awaited = append(c.ping.awaited, done); c.ping.stopped {
+		c.ping.endOldestLocked()
+	}
 	c.ping.mu.Unlock()
 	c.Send([]byte(protocol.PingLine))
 	return done
@@ -143,10 +159,7 @@ func (c *Conn) NotePong() {
 	p.mu.Lock()
 	p.unanswered = 0
 	if len(p.awaited) > 0 {
-		if p.awaited[0] != nil {
-			close(p.awaited[0])
-		}
-		p.awaited = p.awaited[1:]
+		p.endOldestLocked()
 	}
 	now := time.Now()
 	if !p.sent.IsZero() {
@@ -168,3 +181,20 @@ func (c *Conn) AnswerPing() {
 
 // RTT returns the round trip measured last, 0 when none was.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
+
+// AwaitRoutes waits, up to patience, for a round trip on every route. After it the other servers know
+// of all earlier subscriptions here, and what they had sent before has been published here. [JC-40]
+func (b *Broker) AwaitRoutes(patience time.Duration) {
+	var probes []<-chan struct{}
+	for c := range b.routes.Range {
+		probes = append(probes, c.(*Conn).Probe())
+	}
+	late := time.After(patience)
+	for _, done := range probes {
+		select {
+		case <-done:
+		case <-late:
+			return
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/queue"
 	"github.com/midge-nats/midge/jetstream/dedupe"
 	"github.com/midge-nats/midge/jetstream/entry"
@@ -118,7 +119,7 @@ func (c *Copy) Recall(text []byte) error {
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { came = appendID(came, m) })
 	}
-	c.stream.dedupe.RememberAll(append(came, idsIn(notes)...))
+	c.stream.dedupe.RememberAll(append(came, entry.IDsIn(notes)...))
 	return err
 }
 
@@ -134,12 +135,13 @@ func (c *Copy) Compare() {
 	}
 }
 
-// Lead makes this copy the leader: the stream serves, and its consumers deliver.
-func (c *Copy) Lead() error {
+// Lead makes this copy the leader: the stream serves, and its consumers deliver. It takes over
+// before, which are subscriptions to its subjects.
+func (c *Copy) Lead(before ...*core.Subscription) error {
 	s := c.stream
 	s.unsubscribe()
 	s.lead()
-	if err := errors.Join(s.RecoverConsumers(), s.Serve()); err != nil {
+	if err := errors.Join(s.RecoverConsumers(), s.Serve(before...)); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
 	s.Resume()
@@ -159,6 +161,17 @@ func (c *Copy) HandOver(next func() error) {
 	} else if next() == nil && s.isLeading() {
 		s.changed, s.must = true, true // so the next turn waits
 	}
+}
+
+// WatchPulls sets the consumers' Env.PullsChanged. Call it before the stream starts.
+func (c *Copy) WatchPulls(changed func()) { c.stream.consumerEnv.PullsChanged = changed }
+
+// EachLongPull is that of all consumers.
+func (c *Copy) EachLongPull(f func(reply []byte)) (newer bool) {
+	for _, x := range c.stream.consumers {
+		newer = x.EachLongPull(f) || newer
+	}
+	return newer
 }
 
 // AnswerDirect lets a follower answer direct gets, which it keeps doing when its leader is gone.
