@@ -77,14 +77,15 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, answers chan<- 
 
 // trio is three servers with all their goroutines, and a stream that has a copy on each.
 type trio struct {
-	t       *testing.T
-	brokers [3]*broker
-	members [3]*Member
-	disks   [3]*vfs.Mem
-	logs    [3]*logtest.Log
-	copies  [3]Registry
-	answers chan string // to publishers
-	old     atomic.Bool // there are servers that know nothing of comparing
+	t         *testing.T
+	brokers   [3]*broker
+	members   [3]*Member
+	disks     [3]*vfs.Mem
+	logs      [3]*logtest.Log
+	copies    [3]Registry
+	answers   chan string  // to publishers
+	old       atomic.Bool  // there are servers that know nothing of comparing
+	published atomic.Int64 // calls of publish
 	// asked sees each question to another copy, and reports whether that gets and understands it.
 	asked atomic.Pointer[func(server string, q *replica.Question) bool]
 	// unsynced is set if acknowledgements do not wait for the disk.
@@ -195,17 +196,29 @@ func (x *trio) stop(i int) {
 // publish has a client publish wherever the stream is led, until that is acknowledged.
 func (x *trio) publish(text string) (seq uint64) {
 	x.t.Helper()
+	answers := make(chan string, 300) // its own: a publish that was repeated may be answered late, and twice
+	reply := fmt.Sprint("reply.", x.published.Add(1))
+	for _, b := range x.brokers {
+		sub, err := b.account.Handle(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			answers <- string(m.Payload())
+			return true
+		})
+		if err != nil {
+			x.t.Fatal(err)
+		}
+		defer b.account.Unhandle(sub)
+	}
 	for range 100 {
 		for i, b := range x.brokers {
 			if x.site(i) == nil {
 				continue
 			}
 			header := fmt.Sprintf("%s\r\nNats-Msg-Id: %s\r\n\r\n", api.HeaderVersion, text)
-			b.client.PublishAs(b.account, []byte("s.x"), []byte("_INBOX.p"), nil, []byte(header), []byte(text))
+			b.client.PublishAs(b.account, []byte("s.x"), []byte(reply), nil, []byte(header), []byte(text))
 			b.client.EndBatch()
 		}
 		select {
-		case answer := <-x.answers:
+		case answer := <-answers:
 			var a struct {
 				Seq   uint64
 				Error *api.Error

@@ -54,6 +54,7 @@ func TestServerThatLostPower(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
 			x := startUnsyncedTrio(t)
+			<-time.After(time.Second) // all copies have a vote
 			var want []string
 			publish := func(count int) {
 				for range count {
