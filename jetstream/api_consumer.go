@@ -233,7 +233,7 @@ func consumerList(r *request, a *api.ConsumerListResponse) *api.Error {
 		i.Config = c.Config()
 		a.Consumers = append(a.Consumers, i)
 	})
-	if sh := r.engine.shared.Load(); err == api.ErrStreamNotFound && sh != nil && sh.streams.Live(r.tenant.name, r.tokens[2]) == nil {
+	if err == api.ErrStreamNotFound && r.engine.shared.Load() != nil {
 		a.Limit, err = api.ListPage, nil
 	}
 	return err

@@ -298,15 +298,12 @@ func deleteStream(r *request, a *api.SuccessResponse) *api.Error {
 		a.Success = err == nil
 		return err
 	}
+	t := r.tenant
+	t.change.Lock() // a stream that begins or ends its group is closed for a moment
+	defer t.change.Unlock()
 	s, err := r.stream(2)
 	if err != nil {
 		return err
-	}
-	t := r.tenant
-	t.change.Lock()
-	defer t.change.Unlock()
-	if t.stream(s.Name) != s {
-		return api.ErrStreamNotFound
 	}
 	if sh := r.engine.shared.Load(); sh != nil {
 		if err := sh.list.Unlist(t.name, s.Name, identity(s), r.reply); err != nil {

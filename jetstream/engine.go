@@ -190,11 +190,13 @@ func (e *Engine) isStarted() bool {
 func (e *Engine) Stop() {
 	e.life.Lock()
 	defer e.life.Unlock()
-	e.mu.Lock()
-	if !e.started {
-		e.mu.Unlock()
+	if !e.isStarted() {
 		return
 	}
+	if sh := e.shared.Load(); sh != nil {
+		sh.copies.HandOver() // calls are still answered meanwhile
+	}
+	e.mu.Lock()
 	e.started = false
 	subs, tenants, unlock := e.subs, e.tenantListLocked(), e.unlock
 	e.subs = nil

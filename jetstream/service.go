@@ -3,7 +3,6 @@ package jetstream
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/core"
@@ -13,15 +12,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/stream"
 	"github.com/midge-nats/midge/protocol"
 )
-
-// Imported lists the API subjects that accounts import from the system account. Pulls and direct
-// gets are served in the account itself, so that clients get "no responders" when the stream or
-// consumer does not exist.
-var Imported = []string{
-	"$JS.API.INFO", "$JS.API.STREAM.>", "$JS.API.CONSUMER.CREATE.>", "$JS.API.CONSUMER.DURABLE.>", "$JS.API.CONSUMER.NAMES.>",
-	"$JS.API.CONSUMER.LIST.>", "$JS.API.CONSUMER.INFO.>", "$JS.API.CONSUMER.DELETE.>", "$JS.API.CONSUMER.PAUSE.>",
-	"$JS.API.CONSUMER.UNPIN.>", "$JS.API.CONSUMER.RESET.>", "$JS.API.CONSUMER.LEADER.>",
-}
 
 // request is an API call on its way to a worker.
 type request struct {
@@ -201,10 +191,6 @@ func (e *Engine) serveCalls() {
 	})
 }
 
-// subscribing lists the calls that change which subjects are served. A caller that goes on to use them
-// must not meet "no responders", so the answer waits until other servers know.
-var subscribing = []string{"stream_create", "stream_update", "stream_delete", "consumer_create", "consumer_delete"}
-
 // handle looks up the call, runs it and replies. [J-7] [J-8]
 func (r *request) handle() {
 	c := r.findCall()
@@ -227,8 +213,8 @@ func (r *request) handle() {
 		err = c.run(r, a)
 	}
 	if !r.responded {
-		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && slices.Contains(subscribing, c.typ) {
-			await(r.tenant.account)
+		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && api.ChangesSubjects(c.typ) {
+			await(r.tenant.account) // or a caller that goes on to use them may meet "no responders"
 		}
 		r.respond(a, err)
 	}
@@ -340,6 +326,9 @@ func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 	}
 	if why := r.tenant.offlineReason(name); why != "" {
 		return nil, api.ErrStreamOfflineReason.With(why)
+	}
+	if l := r.tenant.listing(name); l != nil && l.Settings != nil { // it has just been closed, to begin or end its group
+		return nil, api.ErrClusterNotAvail
 	}
 	return nil, api.ErrStreamNotFound
 }

@@ -107,9 +107,8 @@ func (e *Engine) startSharing() error {
 	return nil
 }
 
-// leaveServers hands over what this server leads and leaves the others. No calls are sent afterwards.
+// leaveServers hands over the list and leaves the others. No calls are sent afterwards.
 func (sh *sharing) leaveServers() {
-	sh.copies.HandOver()
 	if err := sh.site.Close(); err != nil {
 		sh.engine.log.Errorf("JetStream: close the list of streams: %v", err)
 	}

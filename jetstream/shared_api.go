@@ -36,9 +36,6 @@ func (r *request) streamToken() string {
 	return r.tokens[2]
 }
 
-// repeatable lists the calls, beside the read-only ones, that two servers may carry out without harm.
-var repeatable = []string{"stream_msg_get", "stream_create", "consumer_create"}
-
 // claim reports whether this server answers a call, and with which error if that is known already.
 // The server where the call came in repeats it, in case none answers. [JC-23]
 func (r *request) claim() (bool, *api.Error) {
@@ -46,7 +43,7 @@ func (r *request) claim() (bool, *api.Error) {
 	if sh == nil {
 		return true, nil
 	}
-	if r.watch && (r.isReadOnly() || slices.Contains(repeatable, r.call.typ)) {
+	if r.watch && (r.isReadOnly() || api.IsRepeatable(r.call.typ)) {
 		sh.repeater.Watch(callqueue.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
 	}
 	r.watch = false

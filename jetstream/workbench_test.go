@@ -87,7 +87,7 @@ func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserv
 	b.publish = b.broker.NewConn(nobody, core.KindClient, nil).Publisher()
 	export := &core.Export{Subject: "$JS.API.>", Service: true}
 	var list []*core.ServiceImport
-	for _, subj := range Imported {
+	for _, subj := range api.Imported {
 		im, err := core.NewServiceImport(system, subj, subj, true, export)
 		if err != nil {
 			return nil, err

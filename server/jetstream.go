@@ -203,7 +203,7 @@ func (s *Server) jetStreamImports(acc *core.Account, services []*core.ServiceImp
 		return nil, nil
 	}
 	var list []*core.ServiceImport
-	for _, subj := range jetstream.Imported {
+	for _, subj := range api.Imported {
 		im, err := core.NewServiceImport(s.system.Account(), subj, subj, true, jetStreamExport)
 		if err != nil {
 			return nil, err
