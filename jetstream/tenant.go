@@ -133,8 +133,10 @@ func (t *tenant) Refuses(c *api.StreamConfig, size int64) *api.Error {
 
 // reservedHere adds up what streams on this server have reserved.
 func (t *tenant) reservedHere(s api.Storage) int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
 	n := int64(0)
-	for _, st := range t.list() {
+	for _, st := range t.streams { // not list, which sorts: a cluster asks each second
 		if c := st.Config(); c.Storage == s && c.MaxBytes > 0 {
 			n += c.MaxBytes
 		}
