@@ -17,3 +17,6 @@ const (
 // StreamIdentityHeader names the stream that a copy reads from, in its requests and in
 // the answers: another one may have been made under the same name since.
 const StreamIdentityHeader = "Nats-Stream-Identity"
+
+// LeadershipChange is the status that tells a waiting pull to ask again. [JC-52]
+const LeadershipChange = "409 Leadership Change"

@@ -30,7 +30,7 @@ const (
 	maxPullBytes = 256 << 10
 )
 
-var leadershipChange = []byte(api.HeaderVersion + " 409 Leadership Change\r\n\r\n")
+var leadershipChange = []byte(api.HeaderVersion + " " + api.LeadershipChange + "\r\n\r\n")
 
 // pulls is what a copy has told others, or has heard, of the pulls that wait.
 type pulls struct {

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/midge-nats/midge/internal/sublist"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/clock"
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/dedupe"
@@ -95,7 +96,7 @@ func (s *Stream) stopLeading(takeBack func() error) error {
 	}
 	s.waiting, s.effects = nil, nil // from here on, messages are sent at once
 	for _, c := range s.consumers {
-		c.EndPulls("409 Leadership Change", false)
+		c.EndPulls(api.LeadershipChange, false)
 		c.Close()
 	}
 	for _, o := range s.origins {
