@@ -327,10 +327,10 @@ func (e *Engine) upkeep() {
 
 const maintainInterval = time.Second // between two upkeep ticks
 
-// eachStream calls fn for every stream that is not stopping.
+// eachStream calls fn for every stream that is not stopping, in no order.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {
 	for _, t := range e.tenantList() {
-		for _, s := range t.list() {
+		for _, s := range t.listUnsorted() {
 			fn(s)
 		}
 	}

@@ -125,9 +125,7 @@ func (sh *sharing) describePlace() cluster.Place {
 	p.Memory = e.opts.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
 	p.File = e.opts.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, t := range e.tenantList() {
-		t.mu.RLock()
-		p.Streams += len(t.streams)
-		t.mu.RUnlock()
+		p.Streams += len(t.listUnsorted())
 	}
 	p.Full = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
 	p.Led, p.Waiting = sh.copies.CountLed(), sh.regroup.CountWaiting()

@@ -83,9 +83,14 @@ func (t *tenant) registerStream(s *stream.Stream) {
 
 // list returns the streams by name.
 func (t *tenant) list() []*stream.Stream {
+	return slices.SortedFunc(slices.Values(t.listUnsorted()), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// listUnsorted is list for what runs each second: sorting thousands of streams would take longest.
+func (t *tenant) listUnsorted() []*stream.Stream {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(t.streams), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.AppendSeq(make([]*stream.Stream, 0, len(t.streams)), maps.Values(t.streams))
 }
 
 // anyStream reports whether f is true of a stream. It does not sort as list does, which would
@@ -133,10 +138,8 @@ func (t *tenant) Refuses(c *api.StreamConfig, size int64) *api.Error {
 
 // reservedHere adds up what streams on this server have reserved.
 func (t *tenant) reservedHere(s api.Storage) int64 {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
 	n := int64(0)
-	for _, st := range t.streams { // not list, which sorts: a cluster asks each second
+	for _, st := range t.listUnsorted() {
 		if c := st.Config(); c.Storage == s && c.MaxBytes > 0 {
 			n += c.MaxBytes
 		}
