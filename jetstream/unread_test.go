@@ -34,7 +34,7 @@ func TestConsumerGoesOnWhenItCanRead(t *testing.T) {
 		})
 		b.send(got[0].reply, "", "", []byte("-NAK"))
 		in := b.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "", []byte(`{"batch":2,"expires":60000000000}`))
-		<-time.After(5 * time.Second)
+		<-time.After(5500 * time.Millisecond) // between two attempts: during one, only the second message could be read
 		if m, ok := in.poll(); ok {
 			t.Errorf("it could not be read, and there is %+v", m)
 		}
