@@ -101,7 +101,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 12, what: "waiting pulls are not told that the leader changes",
-		file: "jetstream/stream/lead.go", old: `c.EndPulls(api.LeadershipChange, false)`, new: "",
+		file: "jetstream/stream/lead.go", old: `c.EndPulls(api.LeadershipChange, false)`, new: "_ = api.LeadershipChange",
 		pkg: "test/jetstream", test: "TestPullThroughAStepDown", says: `the pull is answered with`,
 	},
 	{
