@@ -56,7 +56,7 @@ func (s *Server) startMonitoring(opts *Options) error {
 	if host == "" {
 		host = opts.Host
 	}
-	l, err := net.Listen("tcp", netx.Join(host, max(port, 0)))
+	l, err := netx.Listen(netx.Join(host, max(port, 0)))
 	if err != nil {
 		return fmt.Errorf("Can't start monitoring: can't listen to the monitor port: %w", err)
 	}

@@ -24,7 +24,7 @@ func listenForClients(opts *Options) (net.Listener, error) {
 		port = 0
 	}
 	hp := netx.Join(opts.Host, port)
-	l, err := net.Listen("tcp", hp)
+	l, err := netx.Listen(hp)
 	if err != nil {
 		return nil, fmt.Errorf("Error listening on port: %s, %q", hp, err) //nolint:errorlint // the reference's text
 	}

@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"runtime"
@@ -19,7 +18,7 @@ func (s *Server) startProfiling(opts *Options) error {
 	if opts.ProfPort == 0 {
 		return nil
 	}
-	l, err := net.Listen("tcp", netx.Join(opts.Host, max(opts.ProfPort, 0)))
+	l, err := netx.Listen(netx.Join(opts.Host, max(opts.ProfPort, 0)))
 	if err != nil {
 		return fmt.Errorf("error starting profiling: %w", err)
 	}

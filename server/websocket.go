@@ -157,7 +157,7 @@ func (s *Server) startWeb(opts *Options) error {
 	}
 	o := &opts.Websocket
 	hp := netx.Join(o.Host, max(o.Port, 0))
-	l, err := net.Listen("tcp", hp)
+	l, err := netx.Listen(hp)
 	if err != nil {
 		return fmt.Errorf("unable to listen for websocket connections: %w", err)
 	}

@@ -16,7 +16,7 @@ type Network interface {
 type Sockets struct{}
 
 // Listen opens a TCP listener.
-func (Sockets) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+func (Sockets) Listen(addr string) (net.Listener, error) { return Listen(addr) }
 
 // Dial makes a TCP connection.
 func (Sockets) Dial(addr string, timeout time.Duration) (net.Conn, error) {

@@ -21,5 +21,7 @@ func (OS) Lock(name string) (func() error, error) {
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return nil, errors.Join(errLocked, err, f.Close())
 	}
-	return f.Close, nil
+	// Closing is not enough: a child process that is being started has a copy of the
+	// descriptor, and with it the lock, until it has loaded its program.
+	return func() error { return errors.Join(syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close()) }, nil
 }

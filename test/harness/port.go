@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/netx"
 )
 
 // The ports that FreePort returns. Those above are the system's, for whoever asks
@@ -65,7 +67,7 @@ func reserveBlock(t testing.TB) {
 
 // listenOn returns nil if somebody has the port.
 func listenOn(port int) net.Listener {
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	l, err := netx.Listen(fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		return nil
 	}
