@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 )
 
@@ -77,13 +78,16 @@ func (OS) List(name string) ([]string, error) {
 	return names, nil
 }
 
-// SyncDir implements FS.
+// SyncDir implements FS. Windows flushes only what is open for writing, which os.Open cannot do
+// with a directory; there the names are as durable as the file system's own log makes them.
 func (OS) SyncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {
 		return err
 	}
-	err = d.Sync()
+	if runtime.GOOS != "windows" {
+		err = d.Sync()
+	}
 	if cerr := d.Close(); err == nil {
 		err = cerr
 	}
