@@ -90,7 +90,36 @@ func (m *Mem) Crash(rng *rand.Rand) *Mem {
 	return next
 }
 
-// Clone returns an independent copy in which everything is durable.
+// Kill returns the disk as the next process finds it if this one is killed now:
+// all that was written is there, and what was not synced is still lost in a Crash.
+// Files opened on the old disk keep working on the old disk only.
+func (m *Mem) Kill() *Mem {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	next := NewMem()
+	next.boot = m.boot
+	seen := map[*memNode]*memNode{}
+	copyNames := func(names map[string]*memNode) map[string]*memNode {
+		copied := make(map[string]*memNode, len(names))
+		for file, n := range names {
+			if seen[n] == nil {
+				seen[n] = &memNode{data: slices.Clone(n.data), durable: slices.Clone(n.durable), pending: slices.Clone(n.pending)}
+			}
+			copied[file] = seen[n]
+		}
+		return copied
+	}
+	for name, d := range m.dirs {
+		nd := &memDir{names: copyNames(d.names), durable: copyNames(d.durable)}
+		for _, names := range d.pending {
+			nd.pending = append(nd.pending, copyNames(names))
+		}
+		next.dirs[name] = nd
+	}
+	return next
+}
+
+// Clone returns a backup: an independent copy in which everything is durable.
 func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()

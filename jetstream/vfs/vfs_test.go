@@ -3,7 +3,9 @@ package vfs
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"testing"
@@ -147,5 +149,32 @@ func TestMemRenamesDirectories(t *testing.T) {
 	}
 	if _, err := m.List("a/b/c"); err == nil {
 		t.Error("the old directory is still there")
+	}
+}
+
+// A kill loses nothing, and makes nothing durable: a power cut after it may still take the file or its bytes.
+func TestKillSyncsNothing(t *testing.T) {
+	disk := NewMem()
+	f, err := disk.Create("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.WriteAt([]byte("before"), 0); err != nil {
+		t.Fatal(err)
+	}
+	killed := disk.Kill()
+	if _, err := f.WriteAt([]byte("after!"), 0); err != nil {
+		t.Fatal(err)
+	}
+	if got := string(killed.Bytes("a")); got != "before" {
+		t.Errorf("the next process reads %q", got)
+	}
+	outcomes := map[string]bool{}
+	for seed := range uint64(100) {
+		after := killed.Crash(rand.New(rand.NewPCG(seed, 1)))
+		outcomes[fmt.Sprintf("%v %s", after.Files(), after.Bytes("a"))] = true
+	}
+	if want := map[string]bool{"[] ": true, "[a] ": true, "[a] before": true}; !maps.Equal(outcomes, want) {
+		t.Errorf("power cuts leave %v, want %v", outcomes, want)
 	}
 }
