@@ -1,0 +1,74 @@
+package route
+
+import (
+	"bufio"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// newRoutedManager returns a manager with a route to a server that the test plays. That server
+// answers each PING after it has received from answer.
+func newRoutedManager(t *testing.T, answer <-chan struct{}) *Manager {
+	t.Helper()
+	goroutines := new(group.Group)
+	m := New(Deps{
+		Broker:     core.New(goroutines, new(logtest.Log)),
+		Info:       func() *protocol.Info { return &protocol.Info{ServerID: "A", ServerName: "A"} },
+		System:     func() *core.Account { return nil },
+		Authorize:  func(_, _ string) bool { return true },
+		ClientURLs: func() []string { return nil }, WebURLs: func() []string { return nil }, LeafURLs: func() []string { return nil },
+		Joined: func(*core.Conn) {}, Left: func(string) {}, Changed: func() {},
+	}, &Settings{Name: "C", PingInterval: time.Minute, PingMax: 2, MaxControlLine: 4096, MaxPending: 1 << 20, WriteDeadline: time.Minute})
+	near, far := netx.Pipe()
+	t.Cleanup(goroutines.Wait)
+	t.Cleanup(func() { _ = far.Close() })
+	goroutines.Go("route", func() { m.serveAccepted(near) })
+	goroutines.Go("other server", func() {
+		_, _ = io.WriteString(far, "CONNECT {\"name\":\"B\",\"cluster\":\"C\"}\r\nINFO {\"server_id\":\"B\",\"server_name\":\"B\",\"cluster\":\"C\"}\r\n")
+		for lines := bufio.NewScanner(far); lines.Scan(); {
+			if lines.Text() == "PING" {
+				<-answer
+				_, _ = io.WriteString(far, "PONG\r\n")
+			}
+		}
+	})
+	synctest.Wait()
+	if len(m.Peers()) != 1 {
+		t.Fatal("there is no route")
+	}
+	return m
+}
+
+// A server that does not answer costs one wait, not one for each new stream or consumer. When it
+// has caught up it is waited for again.
+func TestSlowServerIsAwaitedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		answer := make(chan struct{})
+		m := newRoutedManager(t, answer)
+		defer close(answer)
+		expectWait := func(when string, want time.Duration) {
+			t.Helper()
+			began := time.Now()
+			m.AwaitInterest(m.deps.Broker.Account("APP"))
+			if got := time.Since(began); got != want {
+				t.Errorf("%s: waited %v, want %v", when, got, want)
+			}
+		}
+		expectWait("the server falls silent", interestPatience)
+		expectWait("it is still silent", 0)
+
+		const delay = interestPatience / 5
+		answer <- struct{}{}
+		synctest.Wait()
+		time.AfterFunc(delay, func() { answer <- struct{}{} })
+		expectWait("it has caught up", delay)
+	})
+}
