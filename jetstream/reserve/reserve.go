@@ -24,6 +24,7 @@ type Reserve struct {
 	size int64 // bytes, 0 for no reserve
 
 	gone    atomic.Bool           // it was given up, or could not be made: nothing may be stored
+	recent  atomic.Bool           // it was given up since the last Update
 	refused atomic.Pointer[error] // why a message was refused last, nil for none since the last look
 
 	mu   sync.Mutex // held while the file is made or removed
@@ -51,6 +52,7 @@ func (r *Reserve) Release() bool {
 	if !r.ours {
 		return false
 	}
+	r.recent.Store(true)
 	r.gone.Store(true)
 	return r.fs.Remove(r.name) == nil
 }
@@ -75,7 +77,7 @@ func (r *Reserve) Update() {
 		r.log.Noticef("JetStream: messages are stored again")
 		r.told = false
 	}
-	if r.gone.Load() {
+	if r.gone.Load() && !r.recent.Swap(false) { // else the write that it was given up for may not be done yet
 		r.Hold()
 	}
 }
