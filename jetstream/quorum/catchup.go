@@ -145,13 +145,21 @@ func (g *Group) requestNextPart(p *peer) {
 	g.host.send(p, &part{kind: partAsk, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.ask})
 }
 
+// stateRequest is a copy's request for a part of the state, on the member that answers it.
+type stateRequest struct {
+	from  *peer
+	part  part
+	until int // the tick up to which a leader that is working ahead tries again
+}
+
 // sendState sends a part of the state to a copy that is catching up. Any member can do so, even one
-// that was elected and does not lead yet: it may need this very copy before it can lead. A leader
-// that is working ahead retries up to the tick until.
-func (g *Group) sendState(p *peer, x *part, until int) {
+// that was elected and does not lead yet: it may need this very copy before it can lead. asked is the
+// index that was applied when the machine was asked for the part.
+func (g *Group) sendState(r stateRequest, asked uint64) {
 	if g.catchUp.needed || g.doubt != nil || g.applied < g.installed { // after a restart the log may have to catch up with the machine
 		return
 	}
+	x := &r.part
 	index, ask := x.at.Index, x.data
 	if index == 0 {
 		index, ask = g.applied, nil
@@ -162,27 +170,27 @@ func (g *Group) sendState(p *peer, x *part, until int) {
 	}
 	data, err := g.machine.State(index, ask)
 	if errors.Is(err, ErrLater) {
-		again := *x
-		again.at.Index, again.data = index, ask
-		if ask == nil {
-			again.data = []byte{} // not nil: it is the first part of the state as of this index
+		if x.at.Index, x.data = index, ask; ask == nil {
+			x.data = []byte{} // not nil: it is the first part of the state as of this index
 		}
-		g.retries = append(g.retries, func() { g.sendState(p, &again, until) })
+		g.retries = append(g.retries, func() { g.sendState(r, asked) })
 		return
 	}
-	if errors.Is(err, store.ErrAhead) && g.host.ticks < until {
-		again := *x
+	if errors.Is(err, store.ErrAhead) && g.host.ticks < r.until {
 		if len(ask) == 0 {
-			again.at.Index, again.data = 0, nil // the first part, of the state as it will be then
+			x.at.Index, x.data = 0, nil // the first part, of the state as it will be then
 		}
-		g.stateRequests = append(g.stateRequests, func() { g.sendState(p, &again, until) })
+		g.stateRequests = append(g.stateRequests, r)
+		if g.applied != asked && len(g.ahead) == 0 {
+			g.answerStateRequests() // its work was agreed on meanwhile, and it proposes nothing until it is asked again
+		}
 		return
 	}
 	if err != nil || len(data) > MaxPartBytes {
 		return
 	}
 	g.stateSentAt, g.shownIndex = g.host.ticks, index
-	g.host.send(p, &part{
+	g.host.send(r.from, &part{
 		kind: partState, group: g.name, to: x.from, from: g.id, number: x.number,
 		at: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
@@ -314,9 +322,9 @@ func (g *Group) replaceLog(s *pb.Snapshot) error {
 func (g *Group) answerStateRequests() {
 	list := g.stateRequests
 	g.stateRequests = nil
-	for _, answer := range list {
+	for _, r := range list {
 		if g.err == nil {
-			answer()
+			g.sendState(r, g.applied)
 		}
 	}
 }

@@ -87,6 +87,14 @@ func (g *Group) changeNextMember() {
 	}
 }
 
+// leaveJointMembers ends a change of members that is half done. The library does that by itself when it
+// applies an entry, but not during a hand-over; if that fails, an idle group applies nothing more.
+func (g *Group) leaveJointMembers() {
+	if g.members.isJoint() && g.applied == g.last && g.handOverTicks == 0 {
+		g.proposeChange(&pb.ConfChangeV2{})
+	}
+}
+
 // membersKnowChange reports whether all reachable members have the last membership change in their
 // logs. Until then another change, or a lost disk, might leave no member that can be elected.
 func (g *Group) membersKnowChange() bool {

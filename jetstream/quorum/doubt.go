@@ -150,6 +150,10 @@ func (g *Group) tickDoubt() {
 	if d.waiting {
 		return
 	}
+	if g.hasLeadersLog() {
+		g.endDoubt()
+		return
+	}
 	if d.leader != 0 && d.logEnds[d.leader].at+logEndTicks < d.ticks {
 		d.leader, d.term = 0, 0
 	}
@@ -173,6 +177,14 @@ func (g *Group) tickDoubt() {
 	} else if g.campaignTicks == 0 {
 		g.campaignTicks = electionTicks
 	}
+}
+
+// hasLeadersLog reports whether a member in doubt has written all that its leader had. Usually the doubt
+// ends when the member confirms that. But it may have done so while it knew of no leader, and an
+// idle leader sends nothing more to confirm.
+func (g *Group) hasLeadersLog() bool {
+	d, last := g.doubt, g.log.Last()
+	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.enough, g.installed) && g.writes == nil && !g.catchUp.needed
 }
 
 // askForLogEnd asks another member where its log ends.

@@ -65,8 +65,8 @@ type Group struct {
 
 	doubt         *doubt // nil unless this member is in doubt
 	catchUp       catchUp
-	retries       []func() // calls to the machine that returned ErrLater
-	stateRequests []func() // for the state, while the leader works ahead
+	retries       []func()       // calls to the machine that returned ErrLater
+	stateRequests []stateRequest // that wait while the leader works ahead
 }
 
 // change records the members from an index on.

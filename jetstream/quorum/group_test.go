@@ -428,7 +428,7 @@ func TestDamagedJournal(t *testing.T) {
 	if err := w.start(2); !errors.Is(err, journal.ErrDamaged) {
 		t.Fatalf("damaged journal: %v", err)
 	}
-	s.disk = s.disk.Clone() // the other process is gone
+	s.disk = s.disk.Kill() // the other process is gone
 	if _, err := journal.SetAside(s.disk, "journal"); err != nil {
 		t.Fatal(err)
 	}

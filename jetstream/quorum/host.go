@@ -17,6 +17,10 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
+// RestingTicks is how many ticks a host at rest may make at once. It is far enough below goneTicks
+// for a heartbeat to be late by most of a second.
+const RestingTicks = 3
+
 // Intervals and timeouts, in ticks.
 const (
 	electionTicks  = 10 // without a leader, and up to twice that
@@ -234,6 +238,10 @@ func (h *Host) Tick() {
 	}
 	h.startCatchUps()
 }
+
+// AtRest reports whether there are groups, and all of them rest. Until one wakes, the owner may save
+// up RestingTicks ticks and make them in a row: the other servers then get one heartbeat for all.
+func (h *Host) AtRest() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
 
 // Receive handles a frame from another server, and keeps the slice. Malformed input is dropped with
 // an error.

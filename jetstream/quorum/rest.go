@@ -44,6 +44,9 @@ func (g *Group) tickLeader() {
 	g.endHandOver()
 	g.changeNextMember()
 	g.processReady() // its heartbeat leaves first
+	if g.leads {
+		g.leaveJointMembers()
+	}
 	if g.applied >= g.memberChange {
 		g.memberChange = 0
 	}
@@ -229,7 +232,7 @@ func (g *Group) receivePart(p *peer, x *part) {
 		g.receiveLogEnd(x)
 	case partAsk:
 		g.wake()
-		g.sendState(p, x, g.host.ticks+answerTicks)
+		g.sendState(stateRequest{from: p, part: *x, until: g.host.ticks + answerTicks}, g.applied)
 	case partState:
 		g.receiveState(x)
 	case partLeftOut:

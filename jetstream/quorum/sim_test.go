@@ -202,7 +202,7 @@ func (w *world) stop(s *server, power bool) {
 			if wreck == nil && power {
 				wreck = s.disk.Crash(w.rng)
 			} else if wreck == nil {
-				wreck = s.disk.Clone()
+				wreck = s.disk.Kill()
 			}
 			return errors.New("it is off")
 		})
@@ -214,7 +214,7 @@ func (w *world) stop(s *server, power bool) {
 	case power:
 		s.disk = s.disk.Crash(w.rng)
 	default:
-		s.disk = s.disk.Clone()
+		s.disk = s.disk.Kill()
 	}
 	s.host, s.batch = nil, nil
 	for i, m := range s.machines {
@@ -623,7 +623,7 @@ func (w *world) tell() {
 
 // settled reports whether all groups have come to rest with the same in all copies.
 func (w *world) settled() bool {
-	if !w.healthy() {
+	if !w.healthy() || slices.ContainsFunc(w.servers, func(s *server) bool { return s.host == nil }) {
 		return false
 	}
 	for i, want := range w.wants {
@@ -762,7 +762,9 @@ func runSeeds(t *testing.T, from, to uint64, forgets bool) {
 		seeds = append(seeds, seed)
 	}
 	if from == 0 && to == 20 && !forgets { // each of these has found a fault, and thousands of others had not
-		seeds = append(seeds, 50013279, 50020272, 50034191, 50019328)
+		seeds = append(seeds, 50013279, 50020272, 50034191, 50019328, 64044245, 71022395)
+	} else if from == 0 && to == 10 && forgets {
+		seeds = append(seeds, 64026151)
 	}
 	total := &world{}
 	for _, seed := range seeds {
