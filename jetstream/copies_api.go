@@ -110,7 +110,7 @@ func (t *tenant) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	if who.Leads {
 		c.Since = &who.Since
 	}
-	c.Replicas = t.replicas(m, who.Leader == "")
+	c.Replicas = sh.site.State().AddLost(t.replicas(m, who.Leader == ""), l)
 	switch learns := func(r *api.Replica) bool { return r.Pending }; {
 	case !who.Leads || l == nil || !t.isMoving(s, l):
 	case slices.ContainsFunc(c.Replicas, learns):

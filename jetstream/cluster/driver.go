@@ -61,6 +61,7 @@ type driver struct {
 
 	events  *queue.Queue[func()]
 	writes  chan *quorum.Batch // has room for the single batch in flight
+	clock   *time.Ticker
 	stop    chan struct{}
 	workers group.Group
 	failing bool // the last maintainJournal failed; owned by its goroutine
@@ -71,6 +72,7 @@ type driver struct {
 	message  []byte            // memory for the next message
 	batch    []func()          // memory for events
 	notified []quorum.Listener // machines that got work from their groups in this turn
+	stride   int               // ticks for each beat of clock
 	stopped  bool
 }
 
@@ -78,7 +80,7 @@ type driver struct {
 func newDriver(opt driverOptions) (*driver, error) {
 	d := &driver{
 		opt: opt, run: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *quorum.Batch, 1),
-		stop: make(chan struct{}), wires: make(map[string]*wire),
+		stop: make(chan struct{}), wires: make(map[string]*wire), clock: time.NewTicker(quorum.TickInterval), stride: 1,
 	}
 	var err error
 	d.host, err = quorum.Open(quorum.Options{
@@ -185,13 +187,12 @@ func (d *driver) Work() {
 // loop is the groups' own goroutine: it drives their clock, and does the work that other goroutines
 // leave.
 func (d *driver) loop() {
-	tick := time.NewTicker(quorum.TickInterval)
-	defer tick.Stop()
+	defer d.clock.Stop()
 	for {
 		ticks := false
 		select {
 		case <-d.events.Ready():
-		case <-tick.C:
+		case <-d.clock.C:
 			ticks = true
 		case <-d.stop:
 			return
@@ -202,10 +203,29 @@ func (d *driver) loop() {
 			return
 		}
 		if ticks {
-			d.host.Tick()
-			d.opt.tick()
+			d.tickGroups()
 		}
 		d.endTurn(quorum.Listener.Notify)
+	}
+}
+
+// tickGroups advances the groups' clock, and slows its beat when all of them rest: waking up is most
+// of what an idle server does.
+func (d *driver) tickGroups() {
+	for range d.stride {
+		d.host.Tick()
+		d.opt.tick()
+		if !d.host.AtRest() {
+			return // a group that has just woken gets its ticks one by one
+		}
+	}
+	d.setStride(quorum.RestingTicks)
+}
+
+func (d *driver) setStride(ticks int) {
+	if d.stride != ticks {
+		d.stride = ticks
+		d.clock.Reset(time.Duration(ticks) * quorum.TickInterval)
 	}
 }
 
@@ -240,6 +260,9 @@ func (d *driver) workOnGroups() *quorum.Batch {
 	d.runEvents()
 	b := d.host.Work()
 	d.opt.after()
+	if !d.host.AtRest() {
+		d.setStride(1)
+	}
 	return b
 }
 

@@ -60,6 +60,21 @@ func (s *State) Replicas(own string, others []quorum.Copy, leader string, all bo
 	return list
 }
 
+// AddLost adds to a stream's replicas the servers that should have a copy, are away, and do not
+// belong to its group, as after a rescue. Operators have to see them to replace them: the nats
+// command refuses to remove a peer from a stream without replicas.
+func (s *State) AddLost(replicas []*api.Replica, l *meta.Listing) []*api.Replica {
+	if l == nil {
+		return replicas
+	}
+	for _, server := range l.Members {
+		if !s.IsPresent(server) && !slices.ContainsFunc(replicas, func(r *api.Replica) bool { return r.Name == server }) {
+			replicas = append(replicas, &api.Replica{Name: server, Offline: true, Peer: PeerID(server)})
+		}
+	}
+	return replicas
+}
+
 // Desired returns where the copies of a stream should be, and what the change is waiting for. [JC-14]
 func (p *Placer) Desired(st *State, l *meta.Listing, typ, text string) *api.Desired {
 	d := l.Desired(PeerID, typ, text)
@@ -73,9 +88,6 @@ func (p *Placer) DescribeOffline(st *State, l *meta.Listing) *api.StreamInfo {
 	if l == nil || slices.ContainsFunc(l.Members, st.IsPresent) {
 		return nil
 	}
-	c := &api.ClusterInfo{Name: p.ClusterOf(st, l.Members)}
-	for _, server := range l.Members {
-		c.Replicas = append(c.Replicas, &api.Replica{Name: server, Offline: true, Peer: PeerID(server)})
-	}
+	c := &api.ClusterInfo{Name: p.ClusterOf(st, l.Members), Replicas: st.AddLost(nil, l)}
 	return &api.StreamInfo{Config: l.Settings, Created: &l.Created, State: new(api.StreamState), Cluster: c, Time: new(time.Now().UTC())}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,7 +28,8 @@ type network struct {
 	logs  map[string]*logtest.Log
 	lists map[string]map[meta.Key]string // what each server has heard to be agreed on
 
-	setBack chan string // servers that have found out that their disk is an old copy
+	frames  atomic.Int64 // that were sent
+	setBack chan string  // servers that have found out that their disk is an old copy
 
 	mu    sync.Mutex // guards the fields below
 	wired map[string]*Site
@@ -83,6 +85,7 @@ func (n *network) start(names ...string) {
 			Server: name, Size: n.size, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
 			Place: func() Place { return Place{Cluster: "C"} },
 			Send: func(server string, m []byte) {
+				n.frames.Add(1)
 				n.reach(name, func(to string, s *Site) {
 					if to != server {
 						return
@@ -125,7 +128,7 @@ func (n *network) stop(names ...string) {
 func (n *network) kill(name string) {
 	s := n.sites[name]
 	n.wire(name, nil) // nothing gets to it or away from it
-	n.disks[name] = n.disks[name].Clone()
+	n.disks[name] = n.disks[name].Kill()
 	if err := s.Close(); err != nil {
 		n.t.Errorf("close %s: %v", name, err)
 	}

@@ -221,10 +221,13 @@ func (s *sharedCluster) describeList(server int) listGroup {
 	return page.List
 }
 
-// awaitKeepers waits until all servers know that so many keep the list.
+// awaitKeepers waits until all running servers know that so many keep the list.
 func (s *sharedCluster) awaitKeepers(n int) {
 	s.t.Helper()
-	for i := range s.servers {
+	for i, js := range s.clients {
+		if js == nil {
+			continue
+		}
 		s.await("all servers keep the list", func() error {
 			if list := s.describeList(i); list.Size != n {
 				return fmt.Errorf("N%d knows of %d", i+1, list.Size)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -116,6 +117,49 @@ func TestReplaceAServer(t *testing.T) {
 	s.holders("LATE", 3, lost)
 	s.expectMessages("S", 2)
 	s.expectMessages("LATE", 1)
+}
+
+// Two of three servers are lost, and the third is told to go on. Stream info names the lost ones as
+// offline: the nats command refuses to remove a peer from a stream without replicas. One removal gives
+// both copies to new servers.
+func TestReplaceServersAfterARescue(t *testing.T) {
+	t.Parallel()
+	binary := harness.Binary(t)
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+	s.holders("S", 3)
+	s.stop(1)
+	s.stop(2)
+	s.await("the rescue", func() error {
+		out, err := exec.CommandContext(t.Context(), binary, "js", "rescue", "--yes", "--server", s.servers[0].URL(), "--user", "sys", "--password", "sys").CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		if c := s.call(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeList(0).Leader != "N1" || len(s.describeList(0).Replicas) > 0 {
+			return errors.New(string(out))
+		}
+		return nil
+	})
+	s.await("the lost servers in stream info", func() error {
+		var offline []string
+		for _, r := range s.expectCode(s.conns[0], "STREAM.INFO.S", "", 0).Cluster.Replicas {
+			if r.Offline && !r.Current {
+				offline = append(offline, r.Name)
+			}
+		}
+		if slices.Sort(offline); !slices.Equal(offline, []string{"N2", "N3"}) {
+			return fmt.Errorf("offline are %q", offline)
+		}
+		return nil
+	})
+
+	s.add()
+	s.add()
+	s.awaitKeepers(3)
+	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", `{"peer":"N2"}`, 0)
+	s.holders("S", 3, "N2", "N3")
+	s.stop(0)
+	s.expectMessages("S", 2)
 }
 
 // Removing a peer does not take a stream to another cluster. [JC-35]

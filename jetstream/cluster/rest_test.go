@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// startResting starts three servers, and waits until their list rests.
+func startResting(t *testing.T) (n *network, all []string) {
+	n, all = newNetwork(t, 3), []string{"A", "B", "C"}
+	n.start(all...)
+	n.wait(20 * time.Second)
+	return n, all
+}
+
+// Servers whose groups all rest send a third of the heartbeats, and keep their leader. A change
+// brings back the full pace at once.
+func TestRestingServersSendLess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, all := startResting(t)
+		defer n.stopAll()
+		leader := n.leader(all...)
+		countFrames := func(d time.Duration) int64 {
+			n.frames.Store(0)
+			n.wait(d)
+			return n.frames.Load()
+		}
+		const links = 6
+		if got := countFrames(time.Minute); got != links*200 {
+			t.Errorf("%d frames in a minute of rest, want %d", got, links*200)
+		}
+		if now := n.leader(all...); now != leader {
+			t.Errorf("%s leads instead of %s", now, leader)
+		}
+		if err := n.add(leader, "S"); err != nil {
+			t.Fatal(err)
+		}
+		if got := countFrames(time.Second); got < links*8 {
+			t.Errorf("%d frames in the second after a change, want %d at least", got, links*8)
+		}
+	})
+}
+
+// A resting leader outlives a short silence, and is replaced after a long one, at whichever moment
+// between two heartbeats that begins.
+func TestRestingLeaderFallsSilent(t *testing.T) {
+	for offset := time.Duration(0); offset < 300*time.Millisecond; offset += 50 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			n, all := startResting(t)
+			defer n.stopAll()
+			n.wait(offset)
+			leader := n.leader(all...)
+			n.move(1, leader)
+			n.wait(800 * time.Millisecond)
+			n.move(0, leader)
+			n.wait(9 * time.Second)
+			if now := n.leader(all...); now != leader {
+				t.Errorf("at %v: a short silence has made %s the leader instead of %s", offset, now, leader)
+			}
+			n.move(1, leader)
+			n.wait(2 * time.Second)
+			others := slices.DeleteFunc(all, func(name string) bool { return name == leader })
+			if n.leader(others...) == leader {
+				t.Errorf("at %v: %s still leads after two seconds of silence", offset, leader)
+			}
+		})
+	}
+}
