@@ -382,8 +382,10 @@ func (s *server) start() error {
 func (s *server) stop(power bool) {
 	w := s.world
 	w.stopped++
-	if s.disk = s.disk.Clone(); power {
+	if power {
 		s.disk = s.disk.Crash(w.rng)
+	} else {
+		s.disk = s.disk.Kill()
 	}
 	s.host, s.batch = nil, nil
 	for i := range w.servers {

@@ -100,11 +100,11 @@ func (s *Source) prepareAnswer(q question) error {
 	case messages:
 		data, next, err = s.image.Messages(q.from, partBytes)
 	case end:
-		data = s.image.End()
+		data, s.answer = s.image.End(), nil // the source may stay for long, the memory of large answers must not
 	}
 	if err != nil {
 		return err
 	}
-	s.asked, s.answer = q, append(binary.AppendUvarint(nil, next), data...)
+	s.asked, s.answer = q, append(binary.AppendUvarint(s.answer[:0], next), data...)
 	return nil
 }
