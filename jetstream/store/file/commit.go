@@ -194,15 +194,18 @@ func (s *Store) undo(cause error) error {
 		s.broken.Store(&err)
 		return full(cause)
 	} else if err != nil {
-		s.failed = errors.Join(cause, err)
-		return s.failed
+		return s.fail(errors.Join(cause, err))
 	}
 	s.limits = limits
 	return full(cause)
 }
 
-// fail makes the stream read only.
+// fail makes the stream read only. Its error is never ErrFull or a shortage, even if one has led
+// to it: those tell the caller that the batch is undone, and that the stream goes on.
 func (s *Store) fail(err error) error {
+	if errors.Is(err, store.ErrFull) || vfs.Short(err) {
+		err = errors.New(err.Error())
+	}
 	s.failed = err
 	return fmt.Errorf("%w: %w", store.ErrFailed, err)
 }

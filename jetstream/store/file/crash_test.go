@@ -135,7 +135,7 @@ func offOr(err error) error {
 // TestKillAnywhere: a process that is killed, at whatever call to the disk and
 // with its last write cut short at a page, has lost nothing that was written. What
 // had not got there was not acknowledged: it leaves no trace, not even a gap in the
-// sequences. [J-60] [J-65]
+// sequences. What the next process has found survives a loss of power. [J-60] [J-65]
 func TestKillAnywhere(t *testing.T) {
 	from, to := seedtest.Range(100)
 	torn := 0
@@ -192,7 +192,7 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 				dead = true
 				return vfs.Killed{Pages: 1 + rng.IntN(2)}
 			case wreck == nil:
-				wreck = disk.Clone()
+				wreck = disk.Kill()
 			}
 			return vfs.Killed{}
 		}
@@ -201,7 +201,7 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 			return torn, fmt.Errorf("life %d: %w", life, err)
 		}
 		if wreck == nil {
-			wreck = disk.Clone()
+			wreck = disk.Kill()
 		}
 		disk = wreck
 		var rec Recovery
@@ -215,6 +215,9 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 			return torn, fmt.Errorf("life %d, killed at call %d: %d sequences are left out, %+v", life, off, rec.Skipped, rec.Torn)
 		}
 		runner.Model = model
+		if _, _, err := recovered(options(disk.Crash(rand.New(rand.NewPCG(seed, 18)))), model, nil); err != nil {
+			return torn, fmt.Errorf("life %d, killed at call %d, started again, and the power is cut: %w", life, off, err)
+		}
 	}
 	return torn, nil
 }

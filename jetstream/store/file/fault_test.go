@@ -1,8 +1,10 @@
 package file
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"testing/cryptotest"
 
@@ -300,5 +302,43 @@ func TestWrongKey(t *testing.T) {
 	var r store.Record
 	if err := s.Load(1, &r); err != nil || string(r.Payload) != "payload in the clear" {
 		t.Errorf("previous key: %q, %v", r.Payload, err)
+	}
+}
+
+// A full disk leaves a removed message half blanked, and has the store read its files again. The message
+// stays away when a power cut takes back that half. [J-14] [J-70]
+func TestHalfErasedMessageStaysAway(t *testing.T) {
+	disk := vfs.NewMem()
+	faults := &vfs.Faults{FS: disk}
+	s, err := Open(Options{FS: faults, Dir: "x"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	recs := make([]store.Record, 4)
+	for i := range recs {
+		recs[i] = store.Record{Time: 1, Subject: []byte("a"), Payload: bytes.Repeat([]byte("secret"), 20)}
+	}
+	if _, err := s.Append(recs, false); err != nil || s.Commit(1) != nil {
+		t.Fatal("the messages are not stored", err)
+	}
+	faults.SetHook(vfs.FailNth(vfs.OpWrite, "", 2, true, vfs.ErrNoSpace)) // the first has the removal
+	if _, err := s.Remove(2, true); err != nil || s.Commit(2) != nil {
+		t.Fatal("the message is not removed", err)
+	}
+	if _, err := s.Remove(4, false); err != nil || !errors.Is(s.Commit(3), store.ErrFull) {
+		t.Fatal("the disk is not full", err)
+	}
+	faults.SetHook(nil)
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for seed := range uint64(100) {
+		after, err := Open(Options{FS: disk.Crash(rand.New(rand.NewPCG(seed, 1))), Dir: "x"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := after.Load(2, new(store.Record)); !errors.Is(err, store.ErrDeleted) {
+			t.Fatalf("seed %d: reading the message gives %v", seed, err)
+		}
 	}
 }

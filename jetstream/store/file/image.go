@@ -28,6 +28,8 @@ type Image struct {
 	s         *Store
 	state     format.Commit
 	consumers []byte // as in changes
+
+	frames, changes []byte // memory of Messages, until End
 }
 
 // Image returns the state as of the last change. It fails with ErrAhead while something is
@@ -147,18 +149,25 @@ func (s *Store) removeGoneLocked(gone []byte) error {
 }
 
 // Messages returns those from a sequence on, as changes of about size bytes, and the
-// sequence to go on with. One message may be larger.
+// sequence to go on with. One message may be larger. The changes are valid until the next call.
+//
+// While something is not agreed on it fails with ErrAhead, but only at a gap: messages never
+// change, a removal may be taken back.
 func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.settled(); err != nil {
-		return nil, 0, err
+	unsettled := s.settled()
+	if unsettled != nil && (!errors.Is(unsettled, store.ErrAhead) || s.lost.Count > 0) {
+		return nil, 0, unsettled
 	}
 	var r store.Record
-	frames, time := []byte(nil), int64(0)
+	frames, time := x.frames[:0], int64(0)
 	for next = from; next < x.state.Next && len(frames) < size; next = r.Seq + 1 {
 		seq, err := s.nextHere(nil, next, &r)
+		if unsettled != nil && (err != nil || seq != next) {
+			return nil, 0, unsettled
+		}
 		if errors.Is(err, store.ErrNotFound) {
 			next = x.state.Next
 			break
@@ -172,10 +181,13 @@ func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, er
 		}
 		frames, time = format.AppendMessageChange(frames, &r, s.pack(&r)), r.Time
 	}
-	return append(format.AppendChangesHead(nil, s.stream, &format.Commit{Next: next, Floor: 1, Time: time}), frames...), next, nil
+	x.frames = frames
+	x.changes = append(format.AppendChangesHead(x.changes[:0], s.stream, &format.Commit{Next: next, Floor: 1, Time: time}), frames...)
+	return x.changes, next, nil
 }
 
 // End returns the last changes, which bring the consumers.
 func (x *Image) End() []byte {
+	x.frames, x.changes = nil, nil
 	return append(format.AppendChangesHead(nil, x.s.stream, &x.state), x.consumers...)
 }

@@ -366,7 +366,19 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.level() != SyncAlways && !r.isAlive(g)
 	r.ended = endsAtGap && r.endAtDamage(g, &sc, name)
 	r.applyAll(g, &sc, name)
+	r.syncFound(g, f)
 	return nil
+}
+
+// syncFound syncs a replayed segment. A killed process may have left it unsynced, and from now on
+// acknowledgements and newer segments rely on it. If that fails, the next sync writes it anew. [J-60]
+func (r *recoverer) syncFound(g *segment, f vfs.File) {
+	if r.trusted || g.end <= format.DataStart { // this process knows what it has not synced
+		return
+	}
+	if f.Sync() != nil {
+		r.s.behindhand = append(r.s.behindhand, unsynced{g.file.Name, g.codec, format.DataStart, g.end})
+	}
 }
 
 // lacksFront reports whether messages may have been in a segment before the first one that is there.

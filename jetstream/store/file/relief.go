@@ -30,12 +30,14 @@ func (s *Store) prepareToRemove() error {
 	return err
 }
 
-// spoil has the next Commit keep nothing of the batch if there was no room for one of its
-// changes, and returns the error. What belongs together, such as an acknowledgement and the
-// removal of its message, is kept whole or not at all, also if there is room by then.
+// spoil has the next Commit keep nothing of the batch, because one of its changes could not be
+// staged, and returns the error. What belongs together, such as an acknowledgement and the
+// removal of its message, is kept whole or not at all, also if the disk works again by then.
 func (s *Store) spoil(err error) error {
 	if errors.Is(err, store.ErrFull) {
 		s.spoiled = err
+	} else if s.writable() == nil {
+		return s.fail(err)
 	}
 	return err
 }

@@ -234,6 +234,7 @@ func (r *recoverer) replayErase(v *format.Void) {
 	s := r.s
 	if r.suspect.Has(v.Seq) {
 		r.suspect.Remove(v.Seq, v.Seq)
+		r.bury(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power cut may take back the half that was blanked
 		return
 	}
 	i := s.findSegment(v.Seq)
