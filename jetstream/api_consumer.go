@@ -52,7 +52,7 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 	})
 	if failed != nil {
 		if made != nil { // its state is not on disk
-			failed = errors.Join(failed, s.Call(func() { s.RemoveConsumer(made, true) }))
+			failed = errors.Join(failed, s.UndoConsumer(made))
 		}
 		return api.ErrConsumerCreate.With(failed)
 	}
@@ -207,7 +207,9 @@ func deleteConsumer(r *request, a *api.SuccessResponse) *api.Error {
 		return api.ErrNotEmptyRequest
 	}
 	return r.consumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
-		s.Delete(c)
+		if err := s.Delete(c); err != nil {
+			return api.ErrStreamGeneralError.With(err)
+		}
 		a.Success = true
 		return nil
 	})

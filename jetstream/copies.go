@@ -382,23 +382,31 @@ func (t *tenant) reopenLater(s *stream.Stream, why error) {
 
 // maintainCopy does the periodic work for a copy on this server and, if it leads, for its group.
 func (sh *sharing) maintainCopy(m *member.Member) {
+	m.Maintain()
+	lost, failed, leads := m.ShouldReportLost(), m.Failed(), m.Leadership().Leads
+	if !lost && failed == nil && !leads {
+		return // as most copies do, without the cost of looking up account and list
+	}
 	s := m.Stream
 	t := sh.engine.tenant(s.Env.Account.Name())
-	l := sh.streams.Live(s.Env.Account.Name(), s.Name)
-	if m.Maintain(); t == nil {
+	if t == nil {
 		return
 	}
-	if m.ShouldReportLost() {
+	if lost {
 		t.publishLost(m)
 	}
-	if at := m.Failed(); at != nil && time.Since(*at) > reopenInterval {
-		t.reopenCopy(m.Stream)
+	if failed != nil && time.Since(*failed) > reopenInterval {
+		t.reopenCopy(s)
 		return
 	}
-	if l != nil && m.Leadership().Leads && (l.Former != nil && l.Holder != "" || len(l.Members) < l.Settings.Replicas) {
+	l := sh.streams.Live(t.name, s.Name)
+	if l == nil || !leads {
+		return
+	}
+	if l.Former != nil && l.Holder != "" || len(l.Members) < l.Settings.Replicas {
 		t.completeCopies(m)
 	}
-	if l == nil || l.Settings.Replicas > 1 || !slices.Equal(l.Members, []string{sh.engine.opts.ServerName}) || !m.Leadership().Leads || len(m.Copies()) > 0 {
+	if l.Settings.Replicas > 1 || !slices.Equal(l.Members, []string{sh.engine.opts.ServerName}) || !m.Leadership().Leads || len(m.Copies()) > 0 {
 		return // also where it is alone because its move has only begun
 	}
 	t.change.Lock()

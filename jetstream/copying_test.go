@@ -158,13 +158,13 @@ func (p *pair) step() error {
 	case n < 20:
 		p.far.cut()
 		old := p.edge
-		p.edgeDisk = p.edgeDisk.Crash(p.rng)
+		p.edgeDisk = killOrCut(p.edgeDisk, p.rng)
 		old.stop()
 		return errors.Join(p.startEdge(), p.audit(), p.connect())
 	}
 	p.far.cut()
 	old := p.hub
-	p.hubDisk = p.hubDisk.Crash(p.rng)
+	p.hubDisk = killOrCut(p.hubDisk, p.rng)
 	old.stop()
 	return errors.Join(p.startHub(), p.audit(), p.connect())
 }

@@ -9,20 +9,20 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/garbage"
 	"github.com/midge-nats/midge/internal/group"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/direct"
+	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/reserve"
 	"github.com/midge-nats/midge/jetstream/standby"
 	"github.com/midge-nats/midge/jetstream/stream"
 	"github.com/midge-nats/midge/jetstream/takeover"
+	"github.com/midge-nats/midge/jetstream/upkeep"
 )
 
 // Engine is one server's JetStream.
@@ -44,6 +44,7 @@ type Engine struct {
 	batches             stream.OpenBatches
 	questions           atomic.Int64 // read-only calls that are queued or running
 
+	files   layout.Disk // what opts.FS points to
 	reserve *reserve.Reserve
 	folders sync.Map // lower-case folder name to the account that claimed it first
 
@@ -90,6 +91,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.Originals, Free: opts.Free, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
+	e.opts.FS, e.files.FS = &e.files, opts.FS
 	e.standby = e.newStandby()
 	return e
 }
@@ -138,6 +140,9 @@ func (e *Engine) Start() error {
 			err = fmt.Errorf("%w: midge's user has to be allowed to write there", err)
 		}
 		return fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err)
+	}
+	if err := layout.SyncAfterKill(e.opts.FS, e.opts.Dir); err != nil {
+		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
 	}
 	if err := e.startSharing(); err != nil {
 		return errors.Join(fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err), unlock())
@@ -214,6 +219,7 @@ func (e *Engine) Stop() {
 	for _, t := range tenants {
 		t.stop()
 	}
+	e.files.NoteStopped(e.opts.Dir)
 	if err := unlock(); err != nil {
 		e.log.Warnf("JetStream release %s: %v", e.opts.Dir, err)
 	}
@@ -294,38 +300,18 @@ func (e *Engine) dir() string { return path.Join(e.opts.Dir, "jetstream") }
 
 // upkeep runs the streams' background work: periodic syncs, checkpoints and compaction.
 func (e *Engine) upkeep() {
-	maintain := time.NewTicker(maintainInterval)
-	defer maintain.Stop()
-	interval := e.opts.SyncInterval
-	if interval <= 0 {
-		interval = 2 * time.Minute
-	}
-	sync := time.NewTicker(interval)
-	defer sync.Stop()
-	var waste garbage.Collector
-	for {
-		select {
-		case <-e.stop:
-			return
-		case <-maintain.C:
-			waste.Collect()
-			e.reserve.Update()
-			budget := stream.ScrubBytes
-			e.eachStream(func(s *stream.Stream) {
-				s.Maintain()
-				budget -= s.Scrub(budget)
-				s.ReportLost()
-			})
-			for _, t := range e.tenantList() {
-				t.streamEnv.Readers.DeleteUnused()
-			}
-		case <-sync.C:
-			e.eachStream((*stream.Stream).Sync) // even with SyncAlways, a stream may be async
-		}
-	}
+	sync := func() { e.eachStream((*stream.Stream).Sync) } // even with SyncAlways, a stream may be async
+	upkeep.Run(e.stop, e.opts.SyncInterval, e.maintainStreams, sync)
 }
 
-const maintainInterval = time.Second // between two upkeep ticks
+func (e *Engine) maintainStreams(tick int) {
+	e.reserve.Update()
+	budget := upkeep.ScrubBytes
+	e.eachStream(func(s *stream.Stream) { budget -= s.Upkeep(tick, budget) })
+	for _, t := range e.tenantList() {
+		t.streamEnv.Readers.DeleteUnused()
+	}
+}
 
 // eachStream calls fn for every stream that is not stopping, in no order.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {

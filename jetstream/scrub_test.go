@@ -2,11 +2,13 @@ package jetstream
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -17,22 +19,10 @@ const scrubFirst = time.Hour
 // told of. [J-66] [J-129]
 func TestRotIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
-		b := startBench(t, disk, nil)
-		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-		for _, text := range []string{"first", "second", "third"} {
-			_, err := b.put("a", text)
-			must(t, err)
-		}
-		b.stop()
-		b = startBench(t, disk, nil)
+		b, disk := restartWithThree(t)
 		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
 		<-time.After(scrubFirst / 2)
-		for _, name := range disk.Files() {
-			if at := bytes.Index(disk.Bytes(name), []byte("second")); at >= 0 {
-				disk.Bytes(name)[at] ^= 4
-			}
-		}
+		rot(disk, "second")
 		<-time.After(time.Minute)
 		if ill := b.engine.Health("", "", ""); len(ill) > 0 {
 			t.Fatalf("found before anybody has looked: %v", ill)
@@ -47,4 +37,62 @@ func TestRotIsFound(t *testing.T) {
 			t.Errorf("health says %v, the stream %+v", ill, info.State)
 		}
 	})
+}
+
+// Damage that a read finds in a stream which has long been idle is told of within seconds.
+func TestIdleStreamTellsOfDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, disk := restartWithThree(t)
+		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
+		<-time.After(time.Minute)
+		rot(disk, "second")
+		if err := b.engine.tenantList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
+			t.Fatalf("the damaged message is read with %v", err)
+		}
+		found := time.Now()
+		if _, err := in.next(); err != nil || time.Since(found) > 5*time.Second {
+			t.Errorf("the advisory comes after %v: %v", time.Since(found), err)
+		}
+	})
+}
+
+// A publish ends a stream's rest: its upkeep comes within a second, not within five.
+func TestPublishEndsTheSlowPace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, disk := restartWithThree(t)
+		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
+		<-time.After(time.Minute + time.Second/2) // just after a tick for idle streams
+		rot(disk, "second")
+		if err := b.engine.tenantList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
+			t.Fatalf("the damaged message is read with %v", err)
+		}
+		_, err := b.put("a", "fourth")
+		must(t, err)
+		published := time.Now()
+		if _, err := in.next(); err != nil || time.Since(published) > time.Second {
+			t.Errorf("the advisory comes after %v: %v", time.Since(published), err)
+		}
+	})
+}
+
+// rot changes a bit of a text wherever it is on a disk.
+func rot(disk *vfs.Mem, text string) {
+	for _, name := range disk.Files() {
+		if at := bytes.Index(disk.Bytes(name), []byte(text)); at >= 0 {
+			disk.Bytes(name)[at] ^= 4
+		}
+	}
+}
+
+// restartWithThree returns a server that was restarted with three messages in stream S.
+func restartWithThree(t *testing.T) (*bench, *vfs.Mem) {
+	disk := vfs.NewMem()
+	b := startBench(t, disk, nil)
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+	for _, text := range []string{"first", "second", "third"} {
+		_, err := b.put("a", text)
+		must(t, err)
+	}
+	b.stop()
+	return startBench(t, disk, nil), disk
 }

@@ -50,6 +50,7 @@ type sharing struct {
 	held       atomic.Bool  // see holdsStreams
 	opening    atomic.Bool  // held streams are not open yet: new copies wait
 	caughtUp   atomic.Bool  // see healthPatience
+	allListed  atomic.Bool  // all streams here were in the list, and neither has changed since
 	draining   atomic.Bool  // in lame duck mode
 	heldCalls  atomic.Int64 // calls that wait for a leader
 	leaderSeen atomic.Int64 // when the list had a leader last, Unix nanoseconds
@@ -78,10 +79,11 @@ func (e *Engine) startSharing() error {
 		Send:     sh.peers.SendGroups,
 		Tell:     func(m []byte) { sh.peers.Send(peers.All, m) },
 		Join:     sh.joinGroup,
-		Left:     sh.streams.Clear, SetBack: e.opts.Restart,
+		Left:     func() { sh.streams.Clear(); sh.allListed.Store(false) }, SetBack: e.opts.Restart,
 		Led: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishListElected(st) }) },
 		Agreed: func(k meta.Key, s *meta.Stream) {
 			sh.streams.Note(k, s)
+			sh.allListed.Store(false)
 			if !s.Deleted.IsZero() {
 				sh.placer.Forget(k)
 			}
@@ -214,7 +216,9 @@ func (sh *sharing) upkeep() {
 				if !sh.caughtUp.Load() && st.CaughtUp && !sh.opening.Load() && sh.changedStreams.Len() == 0 { // only here are all copies known to be open
 					sh.caughtUp.Store(!slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }))
 				}
-				sh.engine.eachStream(sh.offerStream)
+				if !sh.allListed.Swap(true) {
+					sh.engine.eachStream(sh.offerStream)
+				}
 				maps.DeleteFunc(ended, func(k meta.Key, _ bool) bool { return sh.renewInMemory(k) })
 			}
 		case <-sh.changedStreams.Ready():
@@ -238,10 +242,12 @@ func (sh *sharing) offerStream(s *stream.Stream) {
 	t := sh.engine.tenant(account)
 	if l := sh.streams.Get(account, s.Name); t == nil || l != nil && l.ID == identity(s) && (l.Settings == nil || l.Group != "" || slices.Contains(l.Members, sh.engine.opts.ServerName)) {
 		if t != nil && l.Settings == nil {
+			sh.allListed.Store(false)
 			sh.followList(meta.Key{Account: account, Stream: s.Name}) // the account was not in use before
 		}
 		return
 	}
+	sh.allListed.Store(false)
 	// A copy without a leader speaks for its stream too: the others may have lost their disks. [JC-95]
 	if !t.leads(s) && (t.listing(s.Name) != nil || !t.member(s).LacksLeader(registrar.ElectionPatience)) {
 		return

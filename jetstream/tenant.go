@@ -79,6 +79,9 @@ func (t *tenant) registerStream(s *stream.Stream) {
 	t.streams[s.Name] = s
 	t.mu.Unlock()
 	t.engine.standby.NoteStreams()
+	if sh := t.engine.shared.Load(); sh != nil {
+		sh.allListed.Store(false)
+	}
 }
 
 // list returns the streams by name.

@@ -238,7 +238,7 @@ func (s *Site) openJournal() error {
 		_, err := metafile.Read(o.FS, o.Dir, setBackName)
 		if err == nil {
 			err = quorum.ErrSetBack
-		} else {
+		} else if !vfs.Short(err) { // then it is not known whether the mark is there
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: s.opt.Unsynced})
 		}
 		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, quorum.ErrSetBack)) && !aside {

@@ -34,6 +34,7 @@ type Consumer struct {
 	pending pendingCount
 	closed  bool
 	stored  bool // the state is in the stream's store in spite of mem_storage
+	moving  bool // both folders may have its metadata: an update has changed whether it is passing
 
 	// Runnable is set by the stream while the consumer is in its list of those to run.
 	Runnable bool

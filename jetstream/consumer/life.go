@@ -55,9 +55,8 @@ func (c *Consumer) SetPause(until time.Time) error {
 		next.PauseUntil = &until
 	}
 	changed := (c.cfg.PauseUntil == nil) != until.IsZero() || !until.IsZero() && !until.Equal(*c.cfg.PauseUntil)
-	c.cfg = &next
-	c.cfg.Stamp()
-	if err := c.saveMeta(); err != nil {
+	next.Stamp()
+	if err := c.saveConfig(&next); err != nil {
 		return err
 	}
 	if c.Paused() {
@@ -72,6 +71,9 @@ func (c *Consumer) SetPause(until time.Time) error {
 
 // idleJitter is the least that an unused consumer lives beyond its threshold.
 const idleJitter = 100 * time.Millisecond
+
+// deleteRetry is how long an unused consumer stays after the disk has failed to delete it.
+const deleteRetry = 10 * time.Second
 
 // noteActivity restarts the inactivity timer. [J-47]
 func (c *Consumer) noteActivity() {
@@ -117,7 +119,10 @@ func (c *Consumer) checkIdle() {
 			return
 		}
 	}
-	c.stream.Delete(c)
+	if err := c.stream.Delete(c); err != nil {
+		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
+		c.env.Clock.Set(&c.idle, store.Later(c.env.Clock.Now(), deleteRetry))
+	}
 }
 
 // flowAck acknowledges by flow control: everything up to what the client names.
@@ -197,15 +202,11 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if moved && c.push.bound {
 		return api.ErrConsumerNameExist
 	}
-	passing := c.isPassing()
-	if err := c.configure(next); err != nil {
-		return api.ErrConsumerCreate.With(err)
-	}
-	if err := c.saveMeta(); err != nil {
+	if err := c.saveConfig(next); err != nil {
 		return api.ErrConsumerStoreFailed.With(err)
 	}
-	if c.survivesRestart() && passing != c.isPassing() {
-		c.removeMeta(passing)
+	if err := c.configure(next); err != nil {
+		return api.ErrConsumerCreate.With(err)
 	}
 	if filtered {
 		c.resumeFromState() // after the last delivery: the new filters may match what the old ones skipped

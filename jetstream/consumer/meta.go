@@ -5,6 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
 // Meta returns what is stored about the consumer.
@@ -27,7 +28,20 @@ func (c *Consumer) StoreState() error {
 	}
 	was := c.state.State().Clone()
 	c.state, c.stored = state, true
-	c.propose(Change{Kind: Reset, State: &was})
+	return c.saveFirst(&was)
+}
+
+// saveFirst stores a consumer's first state and its metadata. A state that a former consumer of the
+// name has left on disk is replaced before the metadata is written: after a crash in between, the new
+// consumer would go on where the former one ended, and skip messages. [J-73]
+func (c *Consumer) saveFirst(st *store.ConsumerState) error {
+	found := c.state.State().Delivered != store.SeqPair{}
+	c.propose(Change{Kind: Reset, State: st})
+	if c.survivesRestart() {
+		if err := c.stream.SyncReusedName(c.name, found); err != nil {
+			return err
+		}
+	}
 	return c.saveMeta()
 }
 
@@ -40,15 +54,19 @@ func (c *Consumer) FitReplicas(stream *api.StreamConfig) error {
 	}
 	next := *c.cfg
 	next.Replicas = stream.Replicas
-	c.cfg = &next
+	c.cfg = &next // it has to fit, saved or not
 	return c.saveMeta()
 }
 
-// RemoveMeta removes what is stored about the consumer.
-func (c *Consumer) RemoveMeta() {
-	if c.survivesRestart() || c.leavesNote() {
-		c.removeMeta(c.isPassing())
+// RemoveMeta removes what is stored about the consumer, unless it has ended: its name may be another's.
+func (c *Consumer) RemoveMeta() error {
+	if c.closed || !c.survivesRestart() && !c.leavesNote() {
+		return nil
 	}
+	if err := c.finishMove(); err != nil {
+		return err
+	}
+	return c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: c.isPassing()})
 }
 
 // survivesRestart reports whether the consumer survives a restart.
@@ -71,15 +89,34 @@ func (c *Consumer) saveMeta() error {
 	if err != nil {
 		return err
 	}
-	return c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: c.isPassing(), Text: text})
+	if err := c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: c.isPassing(), Text: text}); err != nil {
+		return err
+	}
+	return c.finishMove()
+}
+
+// saveConfig saves a new configuration, and installs it if that succeeds. Otherwise a client that
+// tries again would be told that it has nothing to change.
+func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
+	old, passing := c.cfg, c.isPassing()
+	c.cfg = next
+	c.moving = c.moving || passing != c.isPassing()
+	err := c.saveMeta()
+	if err != nil {
+		c.cfg = old
+	}
+	return err
 }
 
 // isPassing reports whether the consumer may be gone after a power cut.
 func (c *Consumer) isPassing() bool { return c.cfg.MemoryStorage || layout.Passing(c.cfg) }
 
-// removeMeta removes the metadata from the folder that passing selects.
-func (c *Consumer) removeMeta(passing bool) {
-	if err := c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: passing}); err != nil {
-		c.env.Log.Warnf("JetStream consumer '%s > %s > %s': %v", c.env.Account.Name(), c.env.Stream, c.name, err)
+// finishMove removes the metadata from the folder that the configuration does not select, if it may be there.
+func (c *Consumer) finishMove() error {
+	if !c.moving {
+		return nil
 	}
+	err := c.stream.SaveConsumer(layout.ConsumerNote{Name: c.name, Passing: !c.isPassing()})
+	c.moving = err != nil
+	return err
 }

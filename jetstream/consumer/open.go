@@ -19,8 +19,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 	if err := c.prepare(cfg); err != nil {
 		return nil, err
 	}
-	c.resetBefore(c.start)
-	if err := c.saveMeta(); err != nil {
+	if err := c.saveFirst(stateBefore(c.start)); err != nil {
 		return nil, err
 	}
 	c.next = c.start
@@ -50,8 +49,7 @@ func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerSta
 	if err := c.prepare(meta.Config); err != nil {
 		return nil, err
 	}
-	c.propose(Change{Kind: Reset, State: &st})
-	if err := c.saveMeta(); err != nil {
+	if err := c.saveFirst(&st); err != nil {
 		return nil, err
 	}
 	return c, c.resumeAndBegin()
@@ -66,9 +64,12 @@ func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
 }
 
 // resetBefore resets the state so that everything before seq is delivered and acknowledged.
-func (c *Consumer) resetBefore(seq uint64) {
+func (c *Consumer) resetBefore(seq uint64) { c.propose(Change{Kind: Reset, State: stateBefore(seq)}) }
+
+// stateBefore returns the state of a consumer that begins at seq.
+func stateBefore(seq uint64) *store.ConsumerState {
 	before := store.SeqPair{Stream: seq - 1}
-	c.propose(Change{Kind: Reset, State: &store.ConsumerState{Delivered: before, AckFloor: before}})
+	return &store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
 // resumeAndBegin starts the consumer at the position in its state.

@@ -93,9 +93,12 @@ func (c *Consumer) NoteRemoved(seq uint64) {
 }
 
 // Needs reports whether a message is undelivered, unacknowledged or given up for this consumer.
-func (c *Consumer) Needs(seq uint64, subj []byte) bool {
+func (c *Consumer) Needs(seq uint64, subj []byte) bool { return c.Wants(subj) && c.MayNeed(seq) }
+
+// MayNeed reports whether the consumer needs a message, provided that it wants its subject.
+func (c *Consumer) MayNeed(seq uint64) bool {
 	st := c.state.State()
-	if !c.Wants(subj) || seq < c.start {
+	if seq < c.start {
 		return false
 	}
 	if seq > st.Delivered.Stream {

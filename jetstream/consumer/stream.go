@@ -25,6 +25,9 @@ type Stream interface {
 	// Propose applies a change to a consumer's state as part of this turn, and returns its count; see
 	// ChangeKind.
 	Propose(state store.Consumer, ch Change) (count uint64)
+	// SyncReusedName commits and syncs the turn so far, if the disk may still have the state of a
+	// former consumer under the name. found says that the store had one.
+	SyncReusedName(name string, found bool) error
 	// SaveConsumer writes or removes a consumer's metadata.
 	SaveConsumer(n layout.ConsumerNote) error
 	// Confirm sends an empty message when all changes of this turn are durable.
@@ -56,8 +59,8 @@ type Stream interface {
 	Enqueue(fn func())
 	// Wake schedules the consumer's Deliver for the end of this turn or the next.
 	Wake(c *Consumer)
-	// Delete ends and deletes the consumer.
-	Delete(c *Consumer)
+	// Delete ends and deletes the consumer. After an error of the disk it goes on.
+	Delete(c *Consumer) error
 }
 
 // Env is what the consumers of one stream have in common. It is immutable.

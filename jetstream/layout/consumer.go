@@ -2,6 +2,7 @@ package layout
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 
@@ -25,7 +26,10 @@ func (n *ConsumerNote) Write(fs vfs.FS, dir string) error {
 	if n.Passing {
 		folder, write = path.Join(dir, PassingDir), metafile.WriteHint
 	}
-	name := ConsumerFile(fs, folder, n.Name)
+	name, err := ConsumerFile(fs, folder, n.Name)
+	if err != nil {
+		return err
+	}
 	if n.Text == nil {
 		return metafile.Remove(fs, folder, name)
 	}
@@ -41,18 +45,39 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
 			return err
 		}
 		for _, name := range names {
-			m, err := metafile.Read(fs, dir, name)
-			var meta ConsumerMeta
-			if err == nil {
-				err = json.Unmarshal(m.Data, &meta)
-			}
+			meta, text, err := readConsumer(fs, dir, name)
 			if err != nil {
 				return fmt.Errorf("consumer %s: %w", name, err)
 			}
-			f(ConsumerNote{Name: meta.Name, Passing: folder == PassingDir, Text: m.Data})
+			f(ConsumerNote{Name: meta.Name, Passing: folder == PassingDir, Text: text})
 		}
 	}
 	return nil
+}
+
+// ErrInMemory is the error of ReadConsumer for the note of a consumer that ended with its server.
+var ErrInMemory = errors.New("it was in memory")
+
+// ReadConsumer reads the file of a consumer that is to be opened.
+func ReadConsumer(fs vfs.FS, folder, name string) (*ConsumerMeta, error) {
+	meta, _, err := readConsumer(fs, folder, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(folder) == PassingDir:
+		return nil, ErrInMemory
+	case meta.Config == nil || FileName(meta.Name) != name && DistinctFileName(meta.Name) != name:
+		return nil, errors.New("the configuration belongs to another consumer")
+	}
+	return &meta, nil
+}
+
+func readConsumer(fs vfs.FS, folder, name string) (meta ConsumerMeta, text []byte, err error) {
+	m, err := metafile.Read(fs, folder, name)
+	if err == nil {
+		err = json.Unmarshal(m.Data, &meta)
+	}
+	return meta, m.Data, err
 }
 
 // ClearConsumers removes what is written down about consumers in a stream's folder.

@@ -271,17 +271,20 @@ type ConsumerMeta struct {
 // ConsumerFile names the file of a consumer in a folder. Where the file system takes the
 // name for another consumer's, which differs in upper and lower case, a digest tells
 // them apart.
-func ConsumerFile(fs vfs.FS, folder, consumer string) string {
+func ConsumerFile(fs vfs.FS, folder, consumer string) (string, error) {
 	name, apart := FileName(consumer), DistinctFileName(consumer)
 	if _, err := metafile.Read(fs, folder, apart); !errors.Is(err, vfs.ErrNotExist) {
-		return apart
+		return apart, err
 	}
 	m, err := metafile.Read(fs, folder, name)
+	if vfs.Short(err) { // it may be the other's
+		return "", err
+	}
 	var meta struct{ Name string }
 	if err == nil && json.Unmarshal(m.Data, &meta) == nil && meta.Name != consumer {
-		return apart
+		return apart, nil
 	}
-	return name
+	return name, nil
 }
 
 // PassingThreshold is the longest inactivity threshold of consumers that are gone before a

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -64,6 +65,8 @@ type Member struct {
 	answering atomic.Bool
 	// unsaved counts the bytes of entries and states since the copy was last saved. It starts at 1.
 	unsaved atomic.Int64
+	// registry is nil until the copy is added to one.
+	registry atomic.Pointer[Registry]
 	// saved is the index up to which the copy is on disk.
 	saved atomic.Uint64
 	// fetched counts the reads that other copies have answered since the last log line about them.
@@ -274,8 +277,8 @@ func (m *Member) closeFailed(err error) {
 func (m *Member) Failed() *time.Time { return m.failed.Load() }
 
 // runInTurn runs f between the stream's turns. If quick is set, f may run on the goroutine that
-// runs the groups.
-func (m *Member) runInTurn(quick bool, f func() error) {
+// runs the groups. It reports whether the stream had room for f.
+func (m *Member) runInTurn(quick bool, f func() error) bool {
 	ok := m.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
 			m.opt.Groups.Enqueue(func() { m.closeFailed(err) })
@@ -285,9 +288,12 @@ func (m *Member) runInTurn(quick bool, f func() error) {
 		m.opt.Groups.Notify(m.Stream)
 	}
 	if !ok && m.err == nil {
-		m.opt.Groups.Enqueue(func() { m.closeFailed(errors.New("the stream does not keep up with its group")) })
+		m.opt.Groups.Enqueue(func() { m.closeFailed(errOverrun) })
 	}
+	return ok
 }
+
+var errOverrun = errors.New("the stream does not keep up with its group")
 
 // Applied implements quorum.Machine.
 func (m *Member) Applied() uint64 { return m.copy.Applied() }
@@ -297,8 +303,10 @@ const quickBytes = 16 << 10
 
 // Redo implements quorum.Machine.
 func (m *Member) Redo(index uint64, text []byte) error {
-	m.unsaved.Add(int64(len(text)))
-	m.runInTurn(len(text) <= quickBytes, func() error { return m.noteDifference(m.copy.Redo(index, text)) })
+	m.noteUnsaved(len(text))
+	if !m.runInTurn(len(text) <= quickBytes, func() error { return m.noteDifference(m.copy.Redo(index, text)) }) {
+		return errOverrun // at once, or the next entry might find room
+	}
 	return m.err
 }
 
@@ -403,8 +411,8 @@ func (m *Member) serveHeld() {
 	})
 }
 
-// isIncomplete reports whether an empty stream has no second copy yet. One that was rescued need not
-// have one.
+// isIncomplete reports whether a stream that never had a message has no second copy yet. One that was
+// rescued need not have one.
 func (m *Member) isIncomplete() bool {
 	voters, founder := 0, false
 	for _, x := range m.group.Members() {
@@ -413,7 +421,8 @@ func (m *Member) isIncomplete() bool {
 			founder = x.ID == quorum.FounderID
 		}
 	}
-	return voters == 1 && founder && m.Stream.Config().Replicas > 1 && m.Stream.Messages.State().LastSeq == 0
+	c := m.Stream.Config()
+	return voters == 1 && founder && c.Replicas > 1 && m.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
 }
 
 // Follow implements quorum.Machine.
@@ -469,13 +478,16 @@ var errGone = errors.New("the state of the stream as of that change is not there
 // Install implements quorum.Machine.
 func (m *Member) Install(index uint64, part []byte, first bool) ([]byte, error) {
 	m.answering.Store(false)
-	m.unsaved.Add(int64(len(part)))
+	m.noteUnsaved(len(part))
 	return m.askStream("install", index, part, func() ([]byte, error) { return m.copy.Install(index, part, first) })
 }
 
-// requestKey returns the key of a request in Member.answers.
+var requestSeed = maphash.MakeSeed()
+
+// requestKey returns the key of a request in Member.answers. about may be a whole part of a state, so
+// the key has only its hash.
 func requestKey(what string, index uint64, about []byte) string {
-	return fmt.Sprintf("%s %d %s", what, index, about)
+	return fmt.Sprintf("%s %d %x", what, index, maphash.Bytes(requestSeed, about))
 }
 
 // askStream runs find on the stream's goroutine and returns quorum.ErrLater. The result is returned

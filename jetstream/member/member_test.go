@@ -19,6 +19,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/replica"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -85,11 +86,14 @@ type trio struct {
 	copies    [3]Registry
 	answers   chan string  // to publishers
 	old       atomic.Bool  // there are servers that know nothing of comparing
+	silent    atomic.Bool  // copies do not answer each other's questions
 	published atomic.Int64 // calls of publish
 	// asked sees each question to another copy, and reports whether that gets and understands it.
 	asked atomic.Pointer[func(server string, q *replica.Question) bool]
-	// unsynced is set if acknowledgements do not wait for the disk.
-	unsynced bool
+
+	firstSeq   uint64
+	perSubject int64 // max_msgs_per_subject
+	unsynced   bool  // acknowledgements do not wait for the disk
 
 	mu    sync.Mutex // guards the fields below
 	sites [3]*cluster.Site
@@ -117,7 +121,7 @@ func (x *trio) loses(to string) bool {
 // start starts a server with its copy.
 func (x *trio) start(i int) {
 	x.t.Helper()
-	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3}
+	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3, FirstSeq: x.firstSeq, MaxMsgsPerSubject: x.perSubject}
 	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
 		x.t.Fatal(err)
 	}
@@ -155,6 +159,9 @@ func (x *trio) start(i int) {
 		Server: fmt.Sprint("N", i), Group: groupName, Groups: site, Led: func() {}, Ended: func() {},
 		CanCompare: func() bool { return !x.old.Load() },
 		Ask: func(server string, q *replica.Question, a *replica.Answer) error {
+			if x.silent.Load() {
+				return peers.ErrNoAnswer
+			}
 			if f := x.asked.Load(); f != nil && !(*f)(server, q) {
 				return nil
 			}
@@ -334,24 +341,58 @@ func TestServerEndsWhileItLeads(t *testing.T) {
 	})
 }
 
+// startRottenTrio starts three servers with 20 messages, of which "text 7" is damaged on the second.
+func startRottenTrio(t *testing.T) *trio {
+	x := startTrio(t)
+	for n := range 20 {
+		x.publish(fmt.Sprint("text ", n))
+	}
+	<-time.After(10 * time.Second) // all copies are there
+	x.stop(1)
+	x.copies[1].Remove(x.members[1])
+	if n := x.rot(1, "text 7"); n != 1 {
+		t.Fatalf("the message is on the disk %d times", n)
+	}
+	x.start(1)
+	if found, err := x.members[1].Restart(); err != nil || !found {
+		t.Fatalf("the copy does not go on: %v", err)
+	}
+	<-time.After(10 * time.Second)
+	return x
+}
+
+// An idle copy that could not be healed is tried again within a minute.
+func TestIdleCopyIsHealedLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startRottenTrio(t)
+		s, tick := x.brokers[1].stream, 0
+		lostAfter := func(ticks int) uint64 {
+			for range ticks {
+				tick++
+				s.Upkeep(tick, 0)
+				<-time.After(time.Second)
+			}
+			return s.Messages.State().Lost.Count
+		}
+		x.silent.Store(true)
+		_ = s.Messages.Load(8, new(store.Record)) // finds the damage
+		if n := lostAfter(30); n != 1 {
+			t.Errorf("%d messages are lost while no other copy answers, want 1", n)
+		}
+		x.silent.Store(false)
+		if n := lostAfter(60); n != 0 {
+			t.Errorf("%d messages are lost a minute after the others are back", n)
+		}
+		for i := range x.sites {
+			x.stop(i)
+		}
+	})
+}
+
 // A message that has rotted on one server's disk is read from another server, and put back. [JC-114]
 func TestRottenMessageComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := startTrio(t)
-		for n := range 20 {
-			x.publish(fmt.Sprint("text ", n))
-		}
-		<-time.After(10 * time.Second) // all copies are there
-		x.stop(1)
-		x.copies[1].Remove(x.members[1])
-		if n := x.rot(1, "text 7"); n != 1 {
-			t.Fatalf("the message is on the disk %d times", n)
-		}
-		x.start(1)
-		if found, err := x.members[1].Restart(); err != nil || !found {
-			t.Fatalf("the copy does not go on: %v", err)
-		}
-		<-time.After(10 * time.Second)
+		x := startRottenTrio(t)
 		s := x.brokers[1].stream
 		var r store.Record
 		if err := s.Messages.Load(8, &r); err != nil || string(r.Payload) != "text 7" {
@@ -386,4 +427,33 @@ func (x *trio) rot(i int, text string) (n int) {
 		}
 	}
 	return n
+}
+
+// A new stream takes no message while it has one copy, wherever its sequences begin.
+func TestNewStreamWaitsForItsSecondCopy(t *testing.T) {
+	for _, first := range []uint64{0, 1, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			x := &trio{t: t, answers: make(chan string, 100), firstSeq: first}
+			x.setLost(func(string) bool { return true })
+			for i := range x.sites {
+				x.start(i)
+			}
+			if err := x.members[0].Found(); err != nil {
+				t.Fatal(err)
+			}
+			x.members[0].Want([]string{"N0", "N1", "N2"})
+			if x.members[0].AwaitLeader(5 * time.Second) {
+				t.Errorf("with first_seq %d the stream is served by one copy", first)
+			}
+			x.setLost(nil)
+			if !x.members[0].AwaitLeader(10 * time.Second) {
+				t.Errorf("with first_seq %d the stream is not served", first)
+			} else if seq := x.publish("text"); seq != max(first, 1) {
+				t.Errorf("with first_seq %d the first message is %d", first, seq)
+			}
+			for i := range x.sites {
+				x.stop(i)
+			}
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/quorum"
@@ -12,6 +13,10 @@ import (
 
 // Registry holds this server's copies of replicated streams. Any goroutine may use it.
 type Registry struct {
+	// unsaved is about the sum of Member.unsaved, which takes too long to add up four times a second.
+	// SaveAll corrects it.
+	unsaved atomic.Int64
+
 	mu       sync.Mutex // guards the fields below
 	byGroup  map[string]*Member
 	byStream map[*stream.Stream]*Member
@@ -25,6 +30,7 @@ func (r *Registry) Add(m *Member) {
 		r.byGroup, r.byStream = make(map[string]*Member), make(map[*stream.Stream]*Member)
 	}
 	r.byGroup[m.Group()], r.byStream[m.Stream] = m, m
+	m.registry.Store(r)
 }
 
 // Remove removes a copy.

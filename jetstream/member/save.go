@@ -27,7 +27,7 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 	group.Every(saveLook, stop, func() {
 		began := time.Now()
 		due := began.After(regular)
-		if !due && (began.Before(earliest) || r.countUnsaved() < saveBytes) {
+		if !due && (began.Before(earliest) || r.unsaved.Load() < saveBytes) {
 			return
 		}
 		for _, m := range r.All() {
@@ -38,6 +38,7 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 				m.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", m.Stream.Name, err)
 			}
 		}
+		r.unsaved.Store(r.countUnsaved())
 		if earliest = began.Add(saveShare * time.Since(began)); due {
 			regular = began.Add(saveInterval)
 		}
@@ -52,6 +53,14 @@ func (r *Registry) countUnsaved() (n int64) {
 		n += m.unsaved.Load()
 	}
 	return n
+}
+
+// noteUnsaved counts bytes that the copy has got.
+func (m *Member) noteUnsaved(size int) {
+	m.unsaved.Add(int64(size))
+	if r := m.registry.Load(); r != nil {
+		r.unsaved.Add(int64(size))
+	}
 }
 
 // saveChanges is Save, but leaves the disk alone if the copy has not changed.

@@ -285,7 +285,7 @@ func (b *bench) agree() error {
 	s.commitTurn()
 	if b.copies[0] != nil {
 		for _, c := range b.changes {
-			if err := b.follower().redo(c.index, c.bytes); err != nil {
+			if _, err := b.follower().redo(c.index, c.bytes); err != nil {
 				return err
 			}
 		}

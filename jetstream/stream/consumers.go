@@ -2,6 +2,7 @@ package stream
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 
@@ -69,7 +70,7 @@ func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) 
 	return nil
 }
 
-// RemoveConsumer ends a consumer. Only one that is deleted is removed from the disk too.
+// RemoveConsumer ends a consumer. One that is deleted loses its state too, after its RemoveMeta.
 func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	if !c.Close() {
 		return
@@ -82,12 +83,12 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	if c.Config().Sourcing {
 		s.feeds--
 	}
-	if !deleted || s.ending { // deleted with the stream, all or nothing [J-73]
+	if !deleted {
 		return
 	}
-	c.RemoveMeta()
 	if !c.IsVolatile() {
 		s.forgetState(c.Name())
+		s.deleted.Add(c.Name())
 		s.must = true
 	}
 	if c.Config().Sourcing {
@@ -98,16 +99,28 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 }
 
 // Delete implements consumer.Stream: it deletes a consumer and publishes the advisory.
-func (s *Stream) Delete(c *consumer.Consumer) {
+func (s *Stream) Delete(c *consumer.Consumer) error {
+	if err := c.RemoveMeta(); err != nil {
+		return err
+	}
 	c.Advise("DELETED", "delete")
 	s.RemoveConsumer(c, true)
+	return nil
+}
+
+// UndoConsumer removes a consumer whose creation could not be committed, even if its file stays.
+func (s *Stream) UndoConsumer(c *consumer.Consumer) error {
+	var kept error
+	failed := s.Call(func() { kept = c.RemoveMeta(); s.RemoveConsumer(c, true) })
+	return errors.Join(kept, failed)
 }
 
 // DeleteConsumers deletes all consumers with their stream.
 func (s *Stream) DeleteConsumers() {
 	s.ending = true
 	for _, c := range s.SortedConsumers() {
-		s.Delete(c)
+		c.Advise("DELETED", "delete")
+		s.RemoveConsumer(c, false) // its files go with the stream's, all or nothing [J-73]
 	}
 }
 

@@ -1,9 +1,11 @@
 package stream
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/queue"
@@ -26,7 +28,8 @@ type Copy struct {
 	first  []byte       // the first part of what the store has
 	notes  []entry.Note // the state that is not in the store
 
-	compared uint64 // the entry at which the others last compared themselves with this copy
+	saving   sync.Mutex // held by Save
+	compared uint64     // the entry at which the others last compared themselves with this copy
 
 	// Used while receiving the state.
 	target replica.Target
@@ -96,7 +99,9 @@ func (c *Copy) Mark() Mark {
 
 // Save puts the copy on disk as of a mark. Any goroutine may call it.
 func (c *Copy) Save(m *Mark) error {
-	if err := c.stream.Messages.Sync(); err != nil {
+	c.saving.Lock()
+	defer c.saving.Unlock()
+	if err := c.stream.Messages.Sync(); err != nil || m.Index == 0 { // a state that is being installed may lack ids
 		return err
 	}
 	if err := c.stream.writeIDs(&m.ids); !errors.Is(err, store.ErrTooLarge) {
@@ -108,7 +113,11 @@ func (c *Copy) Save(m *Mark) error {
 // Redo applies an entry of another leader.
 func (c *Copy) Redo(index uint64, text []byte) error {
 	defer c.stream.countUsage()
-	return c.stream.redo(index, text)
+	var notes []entry.Note
+	if err := c.stream.unlessBroken(func() (err error) { notes, err = c.stream.redo(index, text); return err }); err != nil {
+		return err
+	}
+	return entry.Compare(index, notes, c.stream.Messages)
 }
 
 // Recall restores the message ids from an entry that the copy has already applied: the saved ids
@@ -125,7 +134,9 @@ func (c *Copy) Recall(text []byte) error {
 
 // Release is called when the leader's own work is agreed on up to an index. The next turn
 // proposes what there was no room for.
-func (c *Copy) Release(index uint64) error { return c.stream.release(index) }
+func (c *Copy) Release(index uint64) error {
+	return c.stream.unlessBroken(func() error { return c.stream.release(index) })
+}
 
 // Compare asks the others to compare their copies with this one, if it leads and has changed since.
 func (c *Copy) Compare() {
@@ -141,7 +152,8 @@ func (c *Copy) Lead(before ...*core.Subscription) error {
 	s := c.stream
 	s.unsubscribe()
 	s.lead()
-	if err := errors.Join(s.RecoverConsumers(), s.Serve(before...)); err != nil {
+	failed := errors.Join(s.RecoverConsumers(), s.Serve(before...)) // even if it is broken: Follow ends these subscriptions
+	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
 	s.Resume()
@@ -209,7 +221,9 @@ func (c *Copy) Follow() error {
 	if !c.stream.isLeading() {
 		return nil
 	}
-	return c.stream.stopLeading(c.stream.Messages.(*file.Store).Rollback)
+	err := c.stream.stopLeading(c.stream.Messages.(*file.Store).Rollback)
+	c.stream.broken = cmp.Or(c.stream.broken, err)
+	return err
 }
 
 // A part of the state of a stream is
@@ -297,7 +311,7 @@ func (c *Copy) Install(index uint64, part []byte, first bool) (ask []byte, err e
 	if err != nil || ask != nil {
 		return append([]byte{partStore}, ask...), err
 	}
-	return nil, s.Messages.Sync()
+	return nil, c.Save(new(c.Mark())) // with the ids, whose messages may be gone
 }
 
 // installNotes installs a part with notes.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/cryptotest"
 	"testing/synctest"
@@ -52,9 +53,27 @@ type member struct {
 	copy  *Copy
 	host  *quorum.Host
 	batch *quorum.Batch
+
+	faulty bool // a call to its disk has failed since it was started
+	broken bool // it has had an error since, and is stopped soon
 }
 
 const groupName = "S"
+
+func newMembers(t *testing.T, seed uint64) *members {
+	return &members{
+		t: t, rng: rand.New(rand.NewPCG(seed, 5)), calm: true,
+		stored: map[string]uint64{}, delivered: map[uint64]string{}, done: map[uint64]bool{},
+	}
+}
+
+func (all *members) stopAll() {
+	for _, m := range all.servers {
+		if m != nil && m.host != nil {
+			m.stop(false)
+		}
+	}
+}
 
 // Send implements quorum.Transport.
 func (m *member) Send(to string, frame []byte) {
@@ -71,10 +90,29 @@ type machine struct {
 	member *member
 }
 
-func (m machine) problem(err error) {
-	if err != nil && m.member.all.err == nil {
-		m.member.all.err = fmt.Errorf("%s: %w", m.member.name, err)
+func (m machine) problem(err error) { m.member.problem(err) }
+
+// problem notes an error, which only a failing disk excuses.
+func (m *member) problem(err error) {
+	if err != nil && m.faulty {
+		m.broken = true
+	} else if err != nil && m.all.err == nil {
+		m.all.err = fmt.Errorf("%s: %w", m.name, err)
 	}
+}
+
+// failDisk has a few calls to the disk fail in a row, soon.
+func (m *member) failDisk() {
+	rng := m.all.rng
+	cause := []error{vfs.ErrIO, vfs.ErrNoSpace, syscall.EMFILE}[rng.IntN(3)]
+	from, lasts := m.bench.disk.Calls()+1+rng.IntN(30), 1+rng.IntN(8)
+	m.bench.disk.SetHook(func(n int, _ vfs.Op, _ string) error {
+		if n < from || n >= from+lasts {
+			return nil
+		}
+		m.faulty = true
+		return cause
+	})
 }
 
 func (m machine) Lead(uint64) {
@@ -83,6 +121,18 @@ func (m machine) Lead(uint64) {
 }
 func (m machine) Follow(string) { m.problem(m.Copy.Follow()) }
 func (m machine) End(err error) { m.problem(err) }
+
+// Redo and Release keep their errors from the group, which in a server hears of them only later.
+func (m machine) Redo(index uint64, text []byte) error {
+	m.problem(m.Copy.Redo(index, text))
+	return nil
+}
+
+func (m machine) Release(index uint64) error {
+	m.problem(m.Copy.Release(index))
+	return nil
+}
+
 func (m machine) Install(index uint64, part []byte, first bool) ([]byte, error) {
 	ask, err := m.Copy.Install(index, part, first)
 	if ask == nil && err == nil {
@@ -118,12 +168,12 @@ func (m *member) start() error {
 	m.bench = newBenchOn(m.all.t, m.disk, cfg)
 	m.bench.watch = m.hear
 	var err error
-	m.copy, err = m.bench.stream.Share(m, func(err error) { m.all.err = err })
+	m.copy, err = m.bench.stream.Share(m, m.problem)
 	if err != nil {
 		return err
 	}
 	j, err := journal.Open(journal.Options{
-		Store:       file.Options{FS: m.disk, Dir: "journal", SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60_000},
+		Store:       file.Options{FS: m.bench.disk, Dir: "journal", SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60_000},
 		RecentBytes: 4000,
 	})
 	if err != nil {
@@ -141,12 +191,14 @@ func (m *member) start() error {
 // stop is kill -9, or a loss of power.
 func (m *member) stop(power bool) {
 	m.all.stops++
-	if m.disk = m.disk.Clone(); power {
+	if power {
 		m.disk = m.disk.Crash(m.all.rng)
+	} else {
+		m.disk = m.disk.Kill()
 	}
 	m.bench.watch = func(*core.Msg) {}
 	m.bench.stop()
-	m.host, m.batch = nil, nil
+	m.host, m.batch, m.faulty, m.broken = nil, nil, false, false
 	for i := range m.all.servers {
 		m.all.links[m.n][i], m.all.links[i][m.n] = nil, nil
 	}
@@ -177,7 +229,9 @@ func (m *member) hear(x *core.Msg) {
 		Seq   uint64
 		Error *api.Error
 	}
-	if err := json.Unmarshal(x.Payload(), &a); err != nil || a.Error != nil {
+	if err := json.Unmarshal(x.Payload(), &a); err == nil && a.Error != nil && m.faulty {
+		return
+	} else if err != nil || a.Error != nil {
 		all.err = fmt.Errorf("message %d is answered with %q", n, x.Payload())
 		return
 	}
@@ -200,9 +254,7 @@ func (m *member) work() {
 		} else {
 			all.sent = append(all.sent, fmt.Sprint("text ", n))
 		}
-		a.do = func(b *bench) {
-			b.publish(fmt.Sprint("s.", n%5), fmt.Sprint("_INBOX.p", n), fmt.Sprintf("%s\r\nNats-Msg-Id: %d\r\n\r\n", api.HeaderVersion, n), all.sent[n])
-		}
+		a.do = func(b *bench) { all.publish(b, n) }
 	case k < 8:
 		a.do = func(b *bench) {
 			b.publish(api.Prefix+api.PullPrefix+"S.EACH", "_INBOX.m", "", `{"batch":5,"no_wait":true}`)
@@ -221,11 +273,16 @@ func (m *member) work() {
 	b.stream.publisher.EndBatch()
 }
 
+// publish sends message n of the clients, with its number as id.
+func (all *members) publish(b *bench, n int) {
+	b.publish(fmt.Sprint("s.", n%5), fmt.Sprint("_INBOX.p", n), fmt.Sprintf("%s\r\nNats-Msg-Id: %d\r\n\r\n", api.HeaderVersion, n), all.sent[n])
+}
+
 // addConsumer makes the consumer of the clients, if there is none.
 func (m *member) addConsumer() error {
 	s := m.bench.stream
 	cfg := &api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, AckWait: 200 * time.Millisecond, MaxDeliver: -1}
-	if s.Consumer("EACH") != nil {
+	if s.Consumer("EACH") != nil || s.WhyOffline("EACH") != "" {
 		return nil
 	}
 	if err := cfg.Prepare(&api.ConsumerEnv{Stream: s.Config()}, false); err != nil {
@@ -261,7 +318,7 @@ func (all *members) step() error {
 			m.host.Written(b, b.Write())
 		}
 	case k < 910:
-		if g != nil && g.Leads() && m.copy.stream.isLeading() {
+		if g != nil && g.Leads() && m.copy.stream.isLeading() && (!m.broken || !m.copy.stream.isStuck()) {
 			if err = m.addConsumer(); err == nil {
 				m.work()
 			}
@@ -277,13 +334,13 @@ func (all *members) step() error {
 		all.trouble(m)
 		return nil
 	}
-	if err == nil {
-		err = m.host.Err()
-	}
 	if b := m.host.Work(); b != nil {
 		m.batch = b
 	}
-	return errors.Join(err, all.err)
+	if m.problem(errors.Join(err, m.host.Err())); m.broken && (err != nil || m.host.Err() != nil || all.rng.IntN(30) == 0) {
+		m.stop(all.rng.IntN(2) == 0)
+	}
+	return all.err
 }
 
 func (all *members) trouble(m *member) {
@@ -302,6 +359,8 @@ func (all *members) trouble(m *member) {
 		if g := m.host.Group(groupName); g != nil {
 			_ = g.HandOver("") // where nobody can take over it goes on
 		}
+	case k < 13:
+		m.failDisk()
 	}
 }
 
@@ -309,7 +368,7 @@ func (all *members) trouble(m *member) {
 func (all *members) settled() bool {
 	var leader *Stream
 	for _, m := range all.servers {
-		if m.host == nil || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.isAhead() {
+		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.isAhead() {
 			return false
 		}
 		if m.copy.stream.isLeading() && m.host.Group(groupName).Leads() {
@@ -349,10 +408,8 @@ func (m *member) contents() (list []string) {
 
 // run runs one history: trouble begins when there are three copies.
 func (all *members) run(steps int) error {
-	var names []string
 	for i := range all.servers {
 		all.servers[i] = &member{all: all, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
-		names = append(names, all.servers[i].name)
 	}
 	for _, m := range all.servers {
 		if err := m.start(); err != nil {
@@ -367,23 +424,36 @@ func (all *members) run(steps int) error {
 		switch {
 		case n == steps:
 			all.calm, all.cut = true, [3][3]bool{}
+			all.mendDisks()
 		case n > steps+500_000:
 			return fmt.Errorf("it does not settle:%s", all)
 		case all.calm && n < steps && all.settled():
 			all.calm = false
 		}
 		if n%50 == 0 {
-			for _, m := range all.servers {
-				if m.host != nil && m.host.Group(groupName) != nil {
-					m.host.Group(groupName).Want(names)
-				}
-			}
+			all.wantAll()
 		}
 		if err := all.step(); err != nil {
 			return fmt.Errorf("step %d: %w", n, err)
 		}
 	}
+	all.mendDisks()
 	return all.judge()
+}
+
+// wantAll tells the copies that each server is to have one, as the list of streams does.
+func (all *members) wantAll() {
+	for _, m := range all.servers {
+		if m.host != nil && m.host.Group(groupName) != nil {
+			m.host.Group(groupName).Want([]string{"N1", "N2", "N3"})
+		}
+	}
+}
+
+func (all *members) mendDisks() {
+	for _, m := range all.servers {
+		m.bench.disk.SetHook(nil)
+	}
 }
 
 // judge looks whether all copies are the same, and have what was acknowledged.
@@ -403,8 +473,8 @@ func (all *members) judge() error {
 	return nil
 }
 
-// Three servers with a stream are killed, lose their power and cannot hear each other. What its
-// clients were told stays true: messages are stored once and under their sequences, and those
+// Three servers with a stream are killed, lose their power, have disks that fail and cannot hear each other.
+// What its clients were told stays true: messages are stored once and under their sequences, and those
 // whose acknowledgement was confirmed do not come again. All copies are the same in the end.
 // [JC-44] [JC-80] [JC-97]
 func TestStreamWithCopies(t *testing.T) {
@@ -413,17 +483,8 @@ func TestStreamWithCopies(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
 		synctest.Test(t, func(t *testing.T) {
-			all := &members{
-				t: t, rng: rand.New(rand.NewPCG(seed, 5)), calm: true,
-				stored: map[string]uint64{}, delivered: map[uint64]string{}, done: map[uint64]bool{},
-			}
-			defer func() {
-				for _, m := range all.servers {
-					if m != nil && m.host != nil {
-						m.stop(false)
-					}
-				}
-			}()
+			all := newMembers(t, seed)
+			defer all.stopAll()
 			if err := all.run(20_000); err != nil {
 				t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
 			}

@@ -117,10 +117,10 @@ func (s *Stream) recoverDedupe(now int64) {
 	s.dedupe.Last = last
 }
 
-// rewindIDs resets s.last to the store's last message and forgets the ids of rolled-back messages.
-func (s *Stream) rewindIDs() {
+// rewindIDs resets s.last and forgets the ids of the rolled-back messages behind it.
+func (s *Stream) rewindIDs(last uint64) {
 	before := s.last
-	s.last = s.Messages.State().LastSeq
+	s.last = last
 	s.dedupe.Undo(s.last)
 	if s.last == before {
 		return
@@ -140,9 +140,9 @@ func (s *Stream) lastID() string {
 }
 
 // rewind resets the stream to the state of its store after a commit was rolled back.
-func (s *Stream) rewind() {
+func (s *Stream) rewind(last uint64) {
 	s.recs, s.owners, s.appended = s.recs[:0], s.owners[:0], 0
-	s.rewindIDs()
+	s.rewindIDs(last)
 	s.rewindSchedules()
 	for _, c := range s.consumers {
 		c.Rewind()

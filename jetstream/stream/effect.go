@@ -182,7 +182,7 @@ func (s *Stream) commitFailed(err error) {
 	if !full {
 		s.fail(err)
 	}
-	last := s.Messages.State().LastSeq
+	last := min(s.Messages.State().LastSeq, s.lastAgreed) // a store that cannot read its files yet still shows the turn
 	for i := range s.effects {
 		e := &s.effects[i]
 		undone := e.kind == effectStored || e.kind == effectDuplicate && (!full || e.seq > last)
@@ -200,7 +200,7 @@ func (s *Stream) commitFailed(err error) {
 	}
 	clear(s.effects)
 	s.effects = s.effects[:0]
-	s.rewind()
+	s.rewind(last)
 	for _, o := range s.origins {
 		o.Rewind()
 	}

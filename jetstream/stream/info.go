@@ -89,7 +89,7 @@ func (s *Stream) HealthProblems() []api.HealthProblem {
 			Type: "STREAM", Account: s.Env.Account.Name(), Stream: s.Name, Text: fmt.Sprintf("JetStream stream '%s > %s' is read only: %v", s.Env.Account.Name(), s.Name, *err),
 		})
 	}
-	for name := range s.offline {
+	for _, name := range *cmp.Or(s.unopened.Load(), new([]string)) {
 		list = append(list, api.HealthProblem{
 			Type: "CONSUMER", Account: s.Env.Account.Name(), Stream: s.Name, Consumer: name,
 			Text: fmt.Sprintf("JetStream consumer '%s > %s > %s' could not be recovered", s.Env.Account.Name(), s.Name, name),

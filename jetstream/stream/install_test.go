@@ -42,7 +42,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 
 			var wrecks []*vfs.Mem
 			m.bench.disk.SetHook(func(int, vfs.Op, string) error {
-				wrecks = append(wrecks, disk.Clone(), disk.Crash(rng))
+				wrecks = append(wrecks, disk.Kill(), disk.Crash(rng))
 				return nil
 			})
 			_, err = c.Install(9, nil, true)

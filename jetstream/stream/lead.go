@@ -44,10 +44,12 @@ type leading struct {
 	confirmed uint64 // the last one that was answered
 
 	consumers map[string]*consumer.Consumer
+	offline   map[string]string                    // file names of consumers that cannot be opened, and why
 	byFilter  *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	runnable  []*consumer.Consumer                 // may deliver more
 	resting   []*consumer.Consumer                 // memory for the next runnable
 	feeds     int                                  // number of consumers that feed mirrors or sources
+	deleted   consumer.Names                       // of consumers whose state the disk may still have
 
 	origins    []*origin.Origin
 	batches    map[string]*atomicBatch
@@ -67,7 +69,7 @@ func (s *Stream) isLeading() bool { return s.consumers != nil }
 // lead initializes the leader's state from the store. RecoverConsumers, Serve, Resume and
 // CopyOrigins complete it.
 func (s *Stream) lead() {
-	s.leading = leading{consumers: make(map[string]*consumer.Consumer), byFilter: sublist.New[*consumer.Consumer]()}
+	s.leading = leading{consumers: make(map[string]*consumer.Consumer), offline: make(map[string]string), byFilter: sublist.New[*consumer.Consumer]()}
 	s.lazy.Fire = func(int64) { s.must = true }
 	s.flush.Fire = func(int64) { s.flushNow() }
 	s.expiry.Fire = func(int64) { s.expire() }
@@ -105,9 +107,10 @@ func (s *Stream) stopLeading(takeBack func() error) error {
 	s.closeBatches()
 	err := takeBack()
 	s.changed, s.index = false, s.agreed
-	s.rewindIDs()
+	s.rewindIDs(s.Messages.State().LastSeq)
 	s.clock.StopAll()
 	s.shown.Store(0)
+	s.unopened.Store(nil)
 	s.leading = leading{}
 	if s.agreedConfig != s.Config() {
 		err = errors.Join(err, s.configure(s.agreedConfig))
@@ -115,31 +118,36 @@ func (s *Stream) stopLeading(takeBack func() error) error {
 	return err
 }
 
-// redo applies one of the leader's log entries to a follower.
-func (s *Stream) redo(index uint64, text []byte) error {
+// unlessBroken runs do unless the copy has failed, and has it fail if do does. The group hears of that
+// only later, and until then nothing may build on the store, which lacks an entry or has undone turns.
+func (s *Stream) unlessBroken(do func() error) error {
+	if s.broken == nil {
+		s.broken = do()
+	}
+	s.must = s.must || s.broken != nil && s.isLeading() // so no turn ends, and none begins
+	return s.broken
+}
+
+// redo applies one of the leader's log entries to a follower, and returns its notes.
+func (s *Stream) redo(index uint64, text []byte) ([]entry.Note, error) {
 	notes, changes, err := entry.Parse(text)
 	if err == nil {
 		err = s.writeNotes(notes) // first: the entry is replayed if the store does not get it
 	}
-	if err != nil {
-		return err
-	}
 	var came []dedupe.Row
-	if len(changes) > 0 {
+	if err == nil && len(changes) > 0 {
 		err = s.Messages.(*file.Store).Redo(index, changes, func(m *store.Record) { came = appendID(came, m) })
 	}
-	if err != nil {
-		return err
-	}
 	for _, n := range notes {
-		if n.Kind == entry.Config {
-			if err := s.configure(n.Config); err != nil {
-				return err
-			}
+		if err == nil && n.Kind == entry.Config {
+			err = s.configure(n.Config)
 		}
 	}
+	if err != nil {
+		return nil, err
+	}
 	s.dedupe.RememberAll(append(came, entry.IDsIn(notes)...))
-	return entry.Compare(index, notes, s.Messages)
+	return notes, nil
 }
 
 // appendID appends a message's id. Of messages without one only the last in a row matters.

@@ -33,11 +33,15 @@ func (s *Stream) forgetState(name string) { _ = s.change().RemoveConsumer(name) 
 // commit makes the turn's changes durable and reports whether the turn is over. On failure the
 // queued effects get the error. [J-70]
 func (s *Stream) commit() (done bool) {
+	if s.broken != nil && s.isLeading() {
+		return false
+	}
 	err := s.commitChanges()
 	if errors.Is(err, entry.ErrNotYet) {
 		return false
 	}
 	if err != nil && s.isShared() {
+		s.broken = err
 		s.giveUp(err)
 		return false // becoming a follower will roll the turn back
 	}

@@ -3,6 +3,7 @@ package stream
 import (
 	"fmt"
 
+	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/layout"
 )
@@ -34,4 +35,21 @@ func (s *Stream) SaveConsumer(n layout.ConsumerNote) error {
 	s.must = true
 	s.notes = append(s.notes, entry.Note{Kind: entry.Consumer, Consumer: n})
 	return nil
+}
+
+// SyncReusedName implements consumer.Stream. With copies, metadata and state are in one entry of the log.
+func (s *Stream) SyncReusedName(name string, found bool) (err error) {
+	if s.isShared() || !found && !s.deleted.MayHave(name) {
+		return nil
+	}
+	s.must = true
+	s.AfterTurn(func(failed error) { err = failed })
+	if s.commitTurn(); err != nil {
+		return err
+	}
+	err = s.Messages.Sync()
+	if s.noteUpkeep(err); err == nil {
+		s.deleted = consumer.Names{}
+	}
+	return err
 }

@@ -26,7 +26,6 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 		Env: env, Name: cfg.Name, quoted: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
 		inbox: newInbox(env.MaxBufferedMsgs, env.MaxBufferedBytes), quit: make(chan struct{}), done: make(chan struct{}),
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
-		offline: make(map[string]string),
 	}
 	s.config.Store(cfg)
 	return s

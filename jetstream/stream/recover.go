@@ -1,16 +1,18 @@
 package stream
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // Resume restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
@@ -58,20 +60,25 @@ func (s *Stream) RecoverConsumers() error {
 	}
 	s.clock.Advance()
 	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); err != nil {
+		if err := s.recoverConsumer(dir, n); vfs.Short(err) && s.isShared() {
+			return err // another copy leads, and serves the consumer
+		} else if err != nil {
 			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)
 			s.offline[n] = err.Error()
 		}
 	}
+	s.unopened.Store(new(slices.Sorted(maps.Keys(s.offline))))
 	dir = path.Join(s.Dir, layout.PassingDir)
 	if names, err = metafile.List(fs, dir); err != nil {
 		return err
 	}
 	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); err != nil { // lost in a power cut, or it was in memory
+		if err := s.recoverConsumer(dir, n); vfs.Short(err) {
+			return err
+		} else if err != nil { // lost in a power cut, or it was in memory
 			// What only a consumer in memory wanted may go. A file that cannot be read is
 			// no reason to remove messages.
-			s.orphaned = s.orphaned || errors.Is(err, errInMemory)
+			s.orphaned = s.orphaned || errors.Is(err, layout.ErrInMemory)
 			s.Env.Log.Debugf("JetStream consumer '%s > %s > %s' is gone: %v", s.Env.Account.Name(), s.Name, n, err)
 			if err := metafile.Remove(fs, dir, n); err != nil {
 				return err
@@ -81,24 +88,15 @@ func (s *Stream) RecoverConsumers() error {
 	return nil
 }
 
-var errInMemory = errors.New("it was in memory")
-
 func (s *Stream) recoverConsumer(dir, fileName string) error {
-	m, err := metafile.Read(s.Env.FS, dir, fileName)
+	meta, err := layout.ReadConsumer(s.Env.FS, dir, fileName)
 	if err != nil {
 		return err
 	}
-	var meta layout.ConsumerMeta
-	if err := json.Unmarshal(m.Data, &meta); err != nil {
-		return err
+	if s.consumers[meta.Name] != nil {
+		return errors.New("it is in both folders, because an update was not finished")
 	}
-	if meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(dir) == layout.PassingDir {
-		return errInMemory
-	}
-	if meta.Config == nil || layout.FileName(meta.Name) != fileName && layout.DistinctFileName(meta.Name) != fileName {
-		return errors.New("the configuration belongs to another consumer")
-	}
-	c, err := consumer.Open(s, &s.consumerEnv, &meta)
+	c, err := consumer.Open(s, &s.consumerEnv, meta)
 	if err != nil {
 		return err
 	}

@@ -32,20 +32,18 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 	if s.keepsEverything() {
 		return
 	}
-	if subj == nil && s.sharesMessages() && len(s.consumers) > 1 {
-		if err := s.Messages.Load(seq, &s.scratch); err != nil {
-			return
+	needs := func(c *consumer.Consumer) bool {
+		if c == by || !c.MayNeed(seq) {
+			return false
 		}
-		subj = s.scratch.Subject
-	}
-	if subj != nil && s.sharesMessages() {
-		for _, c := range s.consumers {
-			if c != by && c.Needs(seq, subj) {
-				return
-			}
+		if subj == nil && s.Messages.Load(seq, &s.scratch) == nil {
+			subj = s.scratch.Subject
 		}
+		return subj == nil || c.Wants(subj) // in doubt it stays
 	}
-	s.remove(seq)
+	if !s.sharesMessages() || !s.anyConsumer(needs) {
+		s.remove(seq)
+	}
 }
 
 // dropEarly removes appended messages of an interest stream that precede every consumer's start

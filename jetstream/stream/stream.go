@@ -48,11 +48,12 @@ type Stream struct {
 	used        atomic.Int64                     // bytes that count for the account
 	shown       atomic.Int64                     // consumers that users see
 	agreedIndex atomic.Uint64                    // index of the last turn that is agreed on, where there are copies
+	unopened    atomic.Pointer[[]string]         // the keys of offline, for health checks; nil for none
 	stopping    atomic.Bool
 	originCount atomic.Int64
 	savedIDs    atomic.Uint64 // the last sequence whose message id was saved
 	drain       entry.Drain   // by which upkeep stops a leader for a moment
-	scrubbing   scrub         // owned by upkeep
+	chores      chores
 
 	busy sync.Mutex // held by whoever runs a turn, and so owns all below
 
@@ -73,6 +74,7 @@ type Stream struct {
 	agreed  uint64     // of the last turn that is agreed on
 	dedupe  dedupe.IDs // message ids, those of messages that are gone too
 
+	broken error    // why this copy of a replicated stream cannot go on, see unlessBroken
 	divert Diverter // nil except around a change of leader
 
 	subsMu    sync.Mutex           // guards subs where the stream has copies
@@ -81,11 +83,10 @@ type Stream struct {
 	republish *republish.Rule      // nil for none
 	// agreedConfig is the configuration that all copies have, or are to have.
 	agreedConfig *api.StreamConfig
-	offline      map[string]string // file names of consumers that cannot be opened, and why; immutable
-	orphaned     bool              // a restart lost consumers that may have retained messages
-	ending       bool              // the stream is being deleted
-	consumerEnv  consumer.Env      // of the consumers; immutable once the store is open
-	originEnv    origin.Env        // of the origins; immutable once the store is open
+	orphaned     bool         // a restart lost consumers that may have retained messages
+	ending       bool         // the stream is being deleted
+	consumerEnv  consumer.Env // of the consumers; immutable once the store is open
+	originEnv    origin.Env   // of the origins; immutable once the store is open
 
 	leading
 }
@@ -113,8 +114,9 @@ func (s *Stream) loop() {
 	}
 	s.work = s.inbox.takeAll(s.freeWork()) // what was pushed before the inbox closed
 	s.runTurn()
-	s.commit()
-	s.finishEffects()
+	if s.commit() {
+		s.finishEffects()
+	}
 	s.publisher.EndBatch()
 	if !s.ending {
 		s.saveDedupe()
@@ -152,6 +154,7 @@ func (s *Stream) freeWork() work {
 
 // endTurn flushes what the turn has sent, arranges the next wake-up and unlocks busy.
 func (s *Stream) endTurn() {
+	s.chores.pace.NoteActive()
 	s.publisher.EndBatch()
 	if len(s.runnable) > 0 {
 		s.inbox.signal()

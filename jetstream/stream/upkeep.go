@@ -7,61 +7,46 @@ import (
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/upkeep"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Messages that are not read for years can be damaged unnoticed, until the other copies are lost
-// too. So the server periodically reads all messages on disk, and reports damage as it does for any
-// other read. [J-66] [J-129]
-
-const (
-	scrubEvery = 7 * 24 * time.Hour // from the end of one pass to the next
-	scrubDelay = time.Hour          // after the start
-)
-
-// ScrubBytes is how much is read per upkeep tick, over all streams.
-const ScrubBytes = 1 << 20
-
-// scrub is the progress of a stream's scrub. It is owned by upkeep.
-type scrub struct {
-	due      time.Time // the next pass, zero before the first tick
-	next     uint64    // sequence
+// chores is the state of a stream's upkeep. It is owned by the caller of Upkeep, except for pace.
+type chores struct {
+	pace     upkeep.Pace
+	scrub    upkeep.Scrub
 	reported int       // lost messages already reported
 	seen     time.Time // when more were found, which other copies may still heal
-	last     store.Record
 }
 
-// Scrub continues the scrub for about budget bytes and returns how many it read.
-func (s *Stream) Scrub(budget int) int {
-	c, now := &s.scrubbing, time.Now()
-	if c.due.IsZero() {
-		c.due = now.Add(scrubDelay)
-	}
-	if s.Dir == "" || now.Before(c.due) || s.failed.Load() != nil {
+// Upkeep does the stream's background work for a tick, if any is due. It reads about scrubBytes at
+// most to look for damage, and returns how many it has read.
+func (s *Stream) Upkeep(tick, scrubBytes int) (read int) {
+	c := &s.chores
+	if !c.pace.IsDue(tick) {
 		return 0
 	}
-	read := 0
-	for read < budget {
-		seq, err := s.Messages.Next(nil, c.next, &c.last)
-		if err != nil && !errors.Is(err, store.ErrLost) {
-			if !errors.Is(err, store.ErrNotFound) {
-				s.noteUpkeep(err)
-			}
-			*c = scrub{due: now.Add(scrubEvery), reported: c.reported}
-			break
+	s.Maintain()
+	if s.Dir != "" && s.failed.Load() == nil {
+		var err error
+		if read, err = c.scrub.Continue(s.Messages, scrubBytes); read > 0 {
+			c.pace.NoteActive()
 		}
-		read += len(c.last.Subject) + len(c.last.Header) + len(c.last.Payload) + 1
-		c.next = seq + 1
+		s.noteUpkeep(err)
 	}
+	s.reportLost()
 	return read
 }
 
 // healPatience is how long other copies have to replace what is damaged in one.
 const healPatience = 10 * time.Second
 
-// ReportLost logs the messages that were found to be damaged since the last call.
-func (s *Stream) ReportLost() {
-	lost, c := s.Messages.State().Lost, &s.scrubbing
+// reportLost logs the messages that were found to be damaged since the last call.
+func (s *Stream) reportLost() {
+	lost, c := s.Messages.State().Lost, &s.chores
+	if s.Copied && lost.Count > 0 {
+		c.pace.NoteActive() // the store counts ticks until it tries to heal them again
+	}
 	if int(lost.Count) <= c.reported {
 		c.reported, c.seen = int(lost.Count), time.Time{}
 		return
@@ -90,8 +75,10 @@ func (s *Stream) Sync() { s.noteUpkeep(s.Messages.Sync()) }
 // Maintain frees memory and runs the store's deferred work.
 func (s *Stream) Maintain() {
 	s.shrink()
-	_, err := s.Messages.Maintain(maintainBytes)
-	s.noteUpkeep(err)
+	more, err := s.Messages.Maintain(maintainBytes)
+	if s.noteUpkeep(err); more {
+		s.chores.pace.NoteActive()
+	}
 	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery { // copies have Mark
 		s.inbox.push(item{kind: itemCall, call: s.saveDedupeLater})
 	}

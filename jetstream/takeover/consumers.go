@@ -56,12 +56,15 @@ func (c *streamCopy) copyConsumer(from *natsstore.Consumer) error {
 	if err != nil {
 		return err
 	}
-	folder := layout.ConsumersDir
+	folder := path.Join(c.dir, layout.ConsumersDir)
 	if layout.Passing(cfg) {
-		folder = layout.PassingDir
+		folder = path.Join(c.dir, layout.PassingDir)
 	}
-	folder = path.Join(c.dir, folder)
-	return metafile.Write(c.imp.FS, folder, layout.ConsumerFile(c.imp.FS, folder, from.Name), text)
+	name, err := layout.ConsumerFile(c.imp.FS, folder, from.Name)
+	if err != nil {
+		return err
+	}
+	return metafile.Write(c.imp.FS, folder, name, text)
 }
 
 // metaOf returns what midge keeps of a consumer beside its position.

@@ -391,7 +391,7 @@ func (c *streamCopy) installCopy(original string) error {
 		text, err = json.Marshal(&meta)
 	}
 	if err == nil {
-		err = metafile.Write(fs, c.dir, layout.StreamFile, text)
+		err = errors.Join(layout.NoteRunning(fs, c.imp.Dir), metafile.Write(fs, c.dir, layout.StreamFile, text))
 	}
 	if err != nil {
 		return c.giveUp(err)

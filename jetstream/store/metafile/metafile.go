@@ -6,6 +6,7 @@
 package metafile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -51,17 +52,30 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	}
 	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
+	if err := cmp.Or(shortage(curErr), shortage(oldErr)); err != nil { // which is newer is not known
+		return fmt.Errorf("metadata %s: %w: %w", name, store.ErrFull, err)
+	}
 	generation := max(cur.Generation, old.Generation) + 1
 	// The place to write is the one that is damaged, missing or older, but not one
 	// where somebody else has put a file.
+	var unknown error
 	foreign := func(err error, suffix string) bool {
-		return err != nil && !errors.Is(err, vfs.ErrNotExist) && !ownfile.Made(fs, dir, name+suffix)
+		if err == nil || errors.Is(err, vfs.ErrNotExist) {
+			return false
+		}
+		made, err := ownfile.Made(fs, dir, name+suffix)
+		unknown = errors.Join(unknown, err)
+		return !made
+	}
+	curForeign, oldForeign := foreign(curErr, format.MetaSuffix), foreign(oldErr, format.MetaOldSuffix)
+	if unknown != nil { // it may be the newer one, and be readable again
+		return fmt.Errorf("metadata %s: %w", name, unknown)
 	}
 	suffix := format.MetaSuffix
-	if foreign(curErr, format.MetaSuffix) || curErr == nil && (oldErr != nil || old.Generation < cur.Generation) && !foreign(oldErr, format.MetaOldSuffix) {
+	if curForeign || curErr == nil && (oldErr != nil || old.Generation < cur.Generation) && !oldForeign {
 		suffix = format.MetaOldSuffix
 	}
-	if suffix == format.MetaOldSuffix && foreign(oldErr, format.MetaOldSuffix) {
+	if curForeign && oldForeign {
 		return fmt.Errorf("metadata: %s is not midge's and in the way", path.Join(dir, name+suffix))
 	}
 	if err := ownfile.Replace(fs, path.Join(dir, name+suffix), format.EncodeMeta(generation, data), sync); err != nil {
@@ -75,7 +89,7 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 
 // Read reads the newest metadata that verifies. ErrNotExist means that there
 // never was any, ErrMeta that there is and it cannot be read: the asset must
-// stay offline and keep its data.
+// stay offline and keep its data. Any other error is a shortage that passes, see vfs.Short.
 func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
@@ -83,6 +97,8 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	switch {
 	case missing(curErr) && missing(oldErr):
 		return Meta{}, fmt.Errorf("metadata %s: %w", name, vfs.ErrNotExist)
+	case vfs.Short(curErr) || vfs.Short(oldErr): // the other one may be out of date
+		return Meta{}, fmt.Errorf("metadata %s: %w", name, cmp.Or(shortage(curErr), shortage(oldErr)))
 	case curErr != nil && oldErr != nil:
 		return Meta{}, fmt.Errorf("metadata %s: %w: %w", name, store.ErrMeta, errors.Join(curErr, oldErr))
 	}
@@ -92,6 +108,14 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	}
 	m.Damaged = curErr != nil && !missing(curErr) || oldErr != nil && !missing(oldErr)
 	return m, nil
+}
+
+// shortage returns err if it is one of vfs.Short, else nil.
+func shortage(err error) error {
+	if vfs.Short(err) {
+		return err
+	}
+	return nil
 }
 
 // Salvage returns what may be the data of each generation, whether it verifies or
@@ -178,17 +202,20 @@ func Rename(fs vfs.FS, dir, from, to string) error {
 	return nil
 }
 
-// Remove deletes metadata durably.
+// Remove deletes metadata durably. The newest generation goes last, so that a crash does not bring
+// the one before it back.
 func Remove(fs vfs.FS, dir, name string) error {
-	for _, suffix := range []string{format.MetaOldSuffix, format.MetaSuffix} {
-		if !ownfile.Made(fs, dir, name+suffix) {
-			continue // there is none, or it is somebody else's
-		}
-		if err := fs.Remove(path.Join(dir, name+suffix)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
-			return fmt.Errorf("remove metadata: %w", err)
+	first, last := path.Join(dir, name+format.MetaOldSuffix), path.Join(dir, name+format.MetaSuffix)
+	old, oldErr := read(fs, first)
+	if cur, curErr := read(fs, last); oldErr == nil && (curErr != nil || old.Generation > cur.Generation) {
+		first, last = last, first
+	}
+	for _, file := range []string{first, last} {
+		if err := ownfile.Remove(fs, file); err != nil {
+			return fmt.Errorf("metadata: %w", err)
 		}
 	}
-	if err := fs.SyncDir(dir); err != nil {
+	if err := fs.SyncDir(dir); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return fmt.Errorf("remove metadata: %w", err)
 	}
 	return nil

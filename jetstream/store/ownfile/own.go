@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -43,13 +44,16 @@ func Clear(fs vfs.FS, dir string, keep ...string) error {
 	}
 	left := len(names)
 	for _, n := range names {
-		if slices.Contains(keep, strings.TrimSuffix(n, format.MetaSuffix)) || !Made(fs, dir, n) {
+		if slices.Contains(keep, strings.TrimSuffix(n, format.MetaSuffix)) {
 			continue
 		}
-		if err := fs.Remove(path.Join(dir, n)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		removed, err := remove(fs, path.Join(dir, n))
+		if err != nil {
 			return fmt.Errorf("clear: %w", err)
 		}
-		left--
+		if removed {
+			left--
+		}
 	}
 	if left < len(names) {
 		if err := fs.SyncDir(dir); err != nil {
@@ -66,15 +70,27 @@ func Clear(fs vfs.FS, dir string, keep ...string) error {
 
 // Made reports whether a file was written by a file.Store or metafile.Write. The names of
 // segments and their indexes are nobody else's; for the others it is what they
-// begin with that counts.
-func Made(fs vfs.FS, dir, name string) bool {
+// begin with that counts. An error says that the disk has failed to tell.
+func Made(fs vfs.FS, dir, name string) (bool, error) {
+	made, err := recognize(fs, dir, name)
+	if err == nil || errors.Is(err, vfs.ErrNotExist) || errors.Is(err, os.ErrPermission) {
+		return made, nil
+	}
+	if _, listErr := fs.List(path.Join(dir, name)); listErr == nil { // a folder
+		return false, nil
+	}
+	return false, err
+}
+
+// recognize is Made with every error of reading the file.
+func recognize(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	kept := strings.TrimPrefix(base, format.LostPrefix)
 	if n, rest, more := strings.Cut(kept, "-"); kept != base && more && strings.Trim(n, "0123456789") == "" {
 		kept = rest
 	}
 	if storeFile(kept) {
-		return true
+		return true, nil
 	}
 	switch {
 	case name == lockName:
@@ -84,14 +100,18 @@ func Made(fs vfs.FS, dir, name string) bool {
 	case strings.HasSuffix(base, format.MetaSuffix), strings.HasSuffix(base, format.MetaOldSuffix):
 		return begins(fs, path.Join(dir, name), format.MetaMagic)
 	}
-	return false
+	return false, nil
 }
 
 // Unfinished reports whether a file is metadata that metafile.Write had not completed when
 // the machine stopped: it never counted.
 func Unfinished(fs vfs.FS, dir, name string) bool {
 	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
-	return unfinished && (strings.HasSuffix(whole, format.MetaSuffix) || strings.HasSuffix(whole, format.MetaOldSuffix)) && Made(fs, dir, name)
+	if !unfinished || !strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix) {
+		return false
+	}
+	made, _ := Made(fs, dir, name) // in doubt it is left alone
+	return made
 }
 
 // storeFile reports whether a name is that of a segment or an index.
@@ -105,43 +125,50 @@ func storeFile(name string) bool {
 const lockName = "LOCK"
 
 // empty reports whether there is nothing in a file.
-func empty(fs vfs.FS, name string) bool {
+func empty(fs vfs.FS, name string) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {
-		return false
+		return false, err
 	}
 	size, err := f.Size()
 	_ = f.Close() // it was only looked at
-	return err == nil && size == 0
+	return err == nil && size == 0, err
 }
 
 // Remove removes a file that midge has made. What somebody else has put there
 // stays.
 func Remove(fs vfs.FS, name string) error {
-	if !Made(fs, path.Dir(name), path.Base(name)) {
-		return nil
+	_, err := remove(fs, name)
+	return err
+}
+
+// remove is Remove, and reports whether the file was midge's.
+func remove(fs vfs.FS, name string) (bool, error) {
+	made, err := Made(fs, path.Dir(name), path.Base(name))
+	if made {
+		err = fs.Remove(name)
 	}
-	if err := fs.Remove(name); err != nil && !errors.Is(err, vfs.ErrNotExist) {
-		return fmt.Errorf("remove %s: %w", name, err)
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		return false, fmt.Errorf("remove %s: %w", name, err)
 	}
-	return nil
+	return made, nil
 }
 
 // begins reports whether a file begins with a mark. A power cut may have left
 // zeros in its place, or nothing, and damage may have changed a byte.
-func begins(fs vfs.FS, name string, mark [8]byte) bool {
+func begins(fs vfs.FS, name string, mark [8]byte) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {
-		return false
+		return false, err
 	}
 	defer func() { _ = f.Close() }() // it was only read
 	var b [8]byte
 	n, err := f.ReadAt(b[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return false
+		return false, err
 	}
 	if b == [8]byte{} {
-		return true
+		return true, nil
 	}
 	wrong := 0
 	for i := range n {
@@ -149,5 +176,5 @@ func begins(fs vfs.FS, name string, mark [8]byte) bool {
 			wrong++
 		}
 	}
-	return wrong <= 1
+	return wrong <= 1, nil
 }
