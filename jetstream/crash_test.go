@@ -3,8 +3,10 @@ package jetstream
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/seedtest"
@@ -12,8 +14,8 @@ import (
 )
 
 // TestCrashUnderLoad: a client works with streams and consumers until the power
-// goes off at a random call to the disk, three times over. Whatever became of
-// what was not synced, all that was acknowledged is there afterwards, nothing is
+// goes off or the server is killed at a random call to the disk, three times over.
+// Whatever became of what was not synced, all that was acknowledged is there afterwards, nothing is
 // there twice, what was confirmed as acknowledged is not delivered again, and no
 // sequence is given to another message. [J-60] [J-67] [J-71] [J-72] [J-73]
 func TestCrashUnderLoad(t *testing.T) {
@@ -33,15 +35,23 @@ func crashUnderLoad(seed uint64) error {
 	l := newLedger(rng, []string{"limits", "workqueue", "interest"}[seed%3])
 	disk := vfs.NewMem()
 	for life := range 3 {
-		if err := l.live(disk, 1+rng.IntN(300), errPower); err != nil {
+		if err := l.live(disk, 1+rng.IntN(300), math.MaxInt, errPower); err != nil {
 			return fmt.Errorf("life %d: %w\n%s", life, err, l.bench.logged)
 		}
-		disk = disk.Crash(rng)
+		disk = killOrCut(disk, rng)
 		if err := l.recovers(disk); err != nil {
 			return fmt.Errorf("after life %d: %w\n%s", life, err, l.bench.logged)
 		}
 	}
 	return nil
+}
+
+// killOrCut returns what is left of a disk after kill -9, or more often after a power cut.
+func killOrCut(disk *vfs.Mem, rng *rand.Rand) *vfs.Mem {
+	if rng.IntN(3) == 0 {
+		return disk.Kill()
+	}
+	return disk.Crash(rng)
 }
 
 // TestFaultUnderLoad: whichever call to the disk fails, once, while a client
@@ -53,7 +63,7 @@ func TestFaultUnderLoad(t *testing.T) {
 		for _, cause := range []error{vfs.ErrIO, vfs.ErrNoSpace} {
 			l := newLedger(rand.New(rand.NewPCG(uint64(call), 5)), []string{"limits", "workqueue", "interest"}[call%3])
 			disk := vfs.NewMem()
-			err := l.live(disk, call, cause)
+			err := l.live(disk, call, 1, cause)
 			if err == nil {
 				err = l.recovers(disk)
 			}
@@ -64,9 +74,32 @@ func TestFaultUnderLoad(t *testing.T) {
 	}
 }
 
-// live works until the power goes off at a call to the disk, or enough was done.
-// With another cause only that call fails, and the server is stopped in order.
-func (l *ledger) live(disk vfs.FS, call int, cause error) error {
+// TestFaultsThenCrash: a few calls to the disk fail in a row, so that what makes up for the first
+// failure fails too. The server is stopped, and the machine may lose power, three times over. All
+// that TestCrashUnderLoad asks still holds. [J-60] [J-70] [J-72]
+func TestFaultsThenCrash(t *testing.T) {
+	from, to := seedtest.Range(120)
+	for seed := from; seed < to; seed++ {
+		rng := rand.New(rand.NewPCG(seed, 3))
+		l := newLedger(rng, []string{"limits", "workqueue", "interest"}[seed%3])
+		disk := vfs.NewMem()
+		for life := range 3 {
+			cause := []error{vfs.ErrIO, vfs.ErrNoSpace, syscall.EMFILE}[rng.IntN(3)]
+			err := l.live(disk, 1+rng.IntN(200), 1+rng.IntN(8), cause)
+			if err == nil {
+				disk = killOrCut(disk, rng)
+				err = l.recovers(disk)
+			}
+			if err != nil {
+				t.Fatalf("seed %d: life %d, %v: %v (MIDGE_CRASH_SEED=%d runs it alone)\n%s", seed, life, cause, err, seed, l.bench.logged)
+			}
+		}
+	}
+}
+
+// live works until the disk fails at a call, or enough was done, and stops the server. The failure
+// lasts for a number of calls.
+func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	faults := &vfs.Faults{FS: disk}
 	b, err := newBench(faults, nil)
 	if err != nil {
@@ -80,7 +113,7 @@ func (l *ledger) live(disk vfs.FS, call int, cause error) error {
 	})
 	from := faults.Calls()
 	faults.SetHook(func(n int, _ vfs.Op, _ string) error {
-		if n < from+call || n > from+call && cause != errPower {
+		if n < from+call || n-from-call >= lasts {
 			return nil
 		}
 		powerOff()
@@ -92,7 +125,7 @@ func (l *ledger) live(disk vfs.FS, call int, cause error) error {
 		close(b.off)
 	}()
 	for range 60 {
-		if err = l.step(); err != nil && (cause == errPower || !isAPIError(err)) {
+		if err = l.step(); err != nil { // the ledger keeps one open removal only
 			break
 		}
 	}

@@ -194,7 +194,8 @@ func isAPIError(err error) bool {
 
 // again publishes messages once more that have an id and are stored.
 func (l *ledger) again(limit int) {
-	for seq, f := range l.stored {
+	for _, seq := range slices.Sorted(maps.Keys(l.stored)) {
+		f := l.stored[seq]
 		if f.id == "" || l.rng.IntN(4) == 0 {
 			continue
 		}
@@ -541,8 +542,8 @@ func (l *ledger) auditConsumers(all found, states map[string]store.ConsumerState
 // repeat publishes once more what had no answer and has an id: what was stored
 // all the same is not stored twice. [J-23]
 func (l *ledger) repeat() error {
-	for _, f := range l.loose {
-		if f.id != "" {
+	for _, payload := range slices.Sorted(maps.Keys(l.loose)) {
+		if f := l.loose[payload]; f.id != "" {
 			l.publish(f)
 		}
 	}

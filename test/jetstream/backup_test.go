@@ -92,3 +92,17 @@ func restore(t *testing.T, nc *nats.Conn, stream string, about archived, chunks 
 		t.Fatal(end.Error.Description)
 	}
 }
+
+// A stream with three copies that is restored gets them again, and outlives its leader. [J-120] [JC-43]
+func TestRestoredStreamGetsItsCopies(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 100)
+	leader := s.leaderOf("S", 3)
+	about, chunks := backup(t, s.conns[leader], "S")
+	check(t, s.clients[leader].DeleteStream(t.Context(), "S"))
+	restore(t, s.conns[leader], "S", about, chunks)
+	s.holders("S", 3)
+	s.stop(s.leaderOf("S", 3))
+	s.expectMessages("S", 100)
+}

@@ -632,6 +632,26 @@ func TestCreatedIsUsableAtOnce(t *testing.T) {
 	}
 }
 
+// A stream that is deleted and made again at once is placed anew: it avoids a server that has become
+// the busiest one meanwhile.
+func TestStreamMadeAgainIsPlacedAnew(t *testing.T) {
+	s := startSharing(t, 3, 0, "server_tags: [$server_name]")
+	js := s.clients[0]
+	create := func(name string, place *jetstream.Placement) (server string) {
+		st, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Placement: place})
+		check(t, err)
+		return st.CachedInfo().Cluster.Leader
+	}
+	first := create("S", nil)
+	for i := range 3 {
+		create(fmt.Sprint("OTHER", i), &jetstream.Placement{Tags: []string{first}})
+	}
+	check(t, js.DeleteStream(t.Context(), "S"))
+	if again := create("S", nil); again == first {
+		t.Errorf("S is on %s again, which has three streams where the others have none", again)
+	}
+}
+
 // A delete is answered by the server that carries it out. The leader of the list, which may get to the
 // call when the stream is gone, does not say "not found" instead. [JC-21]
 func TestDeleteIsAnsweredOnce(t *testing.T) {

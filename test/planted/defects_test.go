@@ -8,6 +8,16 @@ var defects = []defect{
 		pkg: "jetstream/quorum", test: "TestAcknowledgementWaitsForASecondDisk", says: `acknowledged that only one disk has`,
 	},
 	{
+		invariant: 1, what: "a new stream with a first_seq is served by one copy",
+		file: "jetstream/member/member.go", old: "LastSeq < max(c.FirstSeq, 1)", new: "LastSeq == 0",
+		pkg: "jetstream/member", test: "TestNewStreamWaitsForItsSecondCopy", says: `served by one copy`,
+	},
+	{
+		invariant: 1, what: "a leader acknowledges a turn that it could not propose",
+		file: "jetstream/stream/log.go", old: "s.broken = err", new: "",
+		pkg: "jetstream/stream", test: "TestFailedTurnIsNotAcknowledged", says: `which no other copy has`,
+	},
+	{
 		invariant: 2, what: "a member that has lost power votes as if it had forgotten nothing",
 		file: "jetstream/quorum/group.go", old: "if g.saved.unsure {", new: "if false {",
 		pkg: "jetstream/quorum", test: "TestForgetfulMajorityElectsNobody", says: `was acknowledged before`,
@@ -24,6 +34,11 @@ var defects = []defect{
 		pkg: "jetstream/member", test: "TestFormerLeaderAnswersNothing", says: `the former leader (reads|answers)`,
 	},
 	{
+		invariant: 3, what: "a copy that catches up is told of a removal that is not agreed on",
+		file: "jetstream/store/file/image.go", old: "unsettled != nil && (err != nil || seq != next)", new: "false",
+		pkg: "jetstream/replica", test: "TestMessagesComeWhileTheLeaderIsAhead", says: `beside the removal of message`,
+	},
+	{
 		invariant: 4, what: "a copy does not keep the ids of the messages that its leader has stored",
 		file: "jetstream/stream/lead.go", old: "came = appendID(came, m)", new: "",
 		pkg: "jetstream/stream", test: "TestStreamWithCopies", seeds: 30, says: `(?m:N\d has$)|was stored as`,
@@ -32,6 +47,11 @@ var defects = []defect{
 		invariant: 4, what: "a copy finds any totals equal to its own",
 		file: "jetstream/entry/compare.go", old: "own != notes[i].Totals", new: "false",
 		pkg: "jetstream/member", test: "TestCopyThatDiffersIsReplaced", says: `differs, replaced are \[false false false\]`,
+	},
+	{
+		invariant: 4, what: "a copy goes on behind an entry that it could not apply",
+		file: "jetstream/stream/lead.go", old: "if s.broken == nil {", new: "if true {",
+		pkg: "jetstream/stream", test: "TestCopySkipsNoEntry", says: `N2 has`,
 	},
 	{
 		invariant: 5, what: "a removed member, whose log is gone, comes back under its old number",
@@ -113,6 +133,11 @@ var defects = []defect{
 		invariant: 13, what: "all that a copy lacks is read for one question",
 		file: "jetstream/replica/source.go", old: "Messages(q.from, partBytes)", new: "Messages(q.from, 1<<30)",
 		pkg: "jetstream/replica", test: "TestStateComesInSmallParts", says: `a part has \d+ bytes`,
+	},
+	{
+		invariant: 13, what: "a leader that has paused to show its state waits for a tick",
+		file: "jetstream/quorum/catchup.go", old: "g.applied != asked && len(g.ahead) == 0", new: "false",
+		pkg: "jetstream/member", test: "TestCatchingUpStallsNoPublish", says: `publish \d+ has waited`,
 	},
 	{
 		invariant: 14, what: "a panic of the Raft library is not caught",

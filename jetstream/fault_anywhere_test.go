@@ -1,0 +1,192 @@
+package jetstream
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// change is a call of the API, with a check of what a restarted server shows once it has succeeded.
+type change struct {
+	call  func(r rig) error
+	holds func(r rig) bool
+}
+
+// changes are calls for the rig of startWithUsedConsumer.
+var changes = map[string]change{
+	"delete the consumer": {
+		func(r rig) error { return r.call("CONSUMER.DELETE.S.C", nil, nil) },
+		func(r rig) bool { _, err := r.consumerInfo("S", "C"); return code(err) == 10014 },
+	},
+	"update the consumer":    changeThreshold(3 * time.Hour),
+	"make the consumer pass": changeThreshold(time.Minute),
+	"pause the consumer": {
+		func(r rig) error {
+			return r.call("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "2200-01-01T00:00:00Z"}, nil)
+		},
+		func(r rig) bool { info, err := r.consumerInfo("S", "C"); return err == nil && info.Paused },
+	},
+	"update the stream": {
+		func(r rig) error { return r.describeStream("new") },
+		func(r rig) bool {
+			info, err := r.streamInfo("S")
+			return err == nil && info.Config.Description == "new"
+		},
+	},
+	"delete the stream": {
+		func(r rig) error { return r.call("STREAM.DELETE.S", nil, nil) },
+		func(r rig) bool { _, err := r.streamInfo("S"); return code(err) == 10059 },
+	},
+}
+
+func changeThreshold(to time.Duration) change {
+	return change{
+		func(r rig) error { return r.createNamed(to) },
+		func(r rig) bool {
+			info, err := r.consumerInfo("S", "C")
+			return err == nil && info.Config.InactiveThreshold == to && info.Delivered.Stream == 3
+		},
+	}
+}
+
+func (r rig) describeStream(text string) error {
+	return r.call("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "description": text}, nil)
+}
+
+// A change that is answered with success holds after a restart, at whichever call to the disk a few of
+// them fail, and also if it is the client's second try. A consumer that is still there has its position. [J-60] [J-70]
+func TestSuccessHoldsAfterAFault(t *testing.T) {
+	first := startWithUsedConsumer(t, true, time.Hour)
+	must(t, first.createNamed(2*time.Hour)) // there are two generations of everything
+	must(t, first.describeStream("old"))
+	for name, ch := range changes {
+		for _, fault := range []struct {
+			cause error
+			calls int
+		}{{vfs.ErrIO, 1}, {syscall.EMFILE, 2}, {syscall.EMFILE, 4}} {
+			for nth, reached := 1, true; reached; nth++ {
+				r := startRig(t, first.disk.Clone(), true)
+				from := r.faults.Calls() + nth
+				r.faults.SetHook(func(n int, _ vfs.Op, _ string) error {
+					if n >= from && n < from+fault.calls {
+						return fault.cause
+					}
+					return nil
+				})
+				err := ch.call(r)
+				r.faults.SetHook(nil)
+				if reached = r.faults.Calls() >= from; err != nil {
+					err = ch.call(r)
+				}
+				after := startRig(t, r.disk.Kill(), true)
+				if err == nil && !ch.holds(after) {
+					t.Errorf("%s, %d times %q from call %d: it succeeded, and is undone\n%s%s", name, fault.calls, fault.cause, nth, r.logged, after.logged)
+				}
+				if info, err := after.consumerInfo("S", "C"); err == nil && info.Delivered.Stream != 3 {
+					t.Errorf("%s, %d times %q from call %d: the consumer is at %+v", name, fault.calls, fault.cause, nth, info.Delivered)
+				}
+				r.stop()
+				after.stop()
+			}
+		}
+	}
+}
+
+// A full disk refuses a message, and then fails to undo it, too. A client that tries again is told that the
+// message is stored only if it is. A stream that cannot go on is not healthy. [J-23] [J-70]
+func TestRefusedMessageIsNoDuplicate(t *testing.T) {
+	for name, failing := range map[string][]vfs.Op{
+		"the files cannot be read again": {vfs.OpWrite, vfs.OpList},
+		"the write cannot be taken back": {vfs.OpSync, vfs.OpWrite},
+	} {
+		r := startRig(t, vfs.NewMem(), true)
+		must(t, r.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+		fill(t, r.bench, "a")
+		var began atomic.Bool
+		r.faults.SetHook(func(_ int, op vfs.Op, _ string) error {
+			if op == failing[0] || op == failing[1] && began.Load() {
+				began.Store(true)
+				return vfs.ErrNoSpace
+			}
+			return nil
+		})
+		var asked []*inboxOf
+		for range 2 {
+			asked = append(asked, r.ask("a", headerBlock("Nats-Msg-Id", "x"), []byte("text")))
+			_ = r.engine.tenant("APP").stream("S").Inspect(func() {}) // its turn is over
+		}
+		for try, in := range asked {
+			if m, ok := in.poll(); ok && !strings.Contains(m.payload, `"error"`) {
+				t.Errorf("%s: try %d is answered with %s", name, try, m.payload)
+			}
+		}
+		if ill, final := r.engine.Health("", "", ""), failing[0] == vfs.OpSync; final != (len(ill) > 0) {
+			t.Errorf("%s: health says %v", name, ill)
+		}
+		r.stop()
+	}
+}
+
+// A server that could not sync a folder does not tell the next one that all is synced. [J-63]
+func TestStopAfterAFolderWasNotSynced(t *testing.T) {
+	r := startRig(t, vfs.NewMem(), true)
+	must(t, r.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+	r.faults.SetHook(vfs.FailNth(vfs.OpSyncDir, "consumers", 1, false, syscall.EMFILE))
+	if err := r.createNamed(time.Hour); err == nil {
+		t.Fatal("the consumer is confirmed without a sync")
+	}
+	r.stop()
+	r = startRig(t, r.disk.Kill(), true)
+	defer r.stop()
+	must(t, r.createNamed(time.Hour))
+	for seed := range uint64(16) {
+		after := startRig(t, r.disk.Crash(rand.New(rand.NewPCG(seed, 3))), true)
+		if _, err := after.consumerInfo("S", "C"); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+		after.stop()
+	}
+}
+
+// The last acknowledgement of a message on an interest stream removes it, or is not confirmed, whichever
+// call to the disk fails. [J-72]
+func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
+	first := startRig(t, vfs.NewMem(), true)
+	must(t, first.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "interest"}))
+	replies := map[string]string{}
+	for _, name := range []string{"A", "B"} {
+		must(t, first.createConsumer("S", map[string]any{"durable_name": name, "ack_policy": "explicit"}))
+	}
+	fill(t, first.bench, "a")
+	for _, name := range []string{"A", "B"} {
+		got, err := first.fetch("S", name, 1)
+		must(t, err)
+		replies[name] = got[0].reply
+	}
+	_, err := first.ask(replies["A"], "", nil).next()
+	must(t, err)
+	first.stop()
+	for nth, reached := 1, true; reached; nth++ {
+		r := startRig(t, first.disk.Clone(), true)
+		at := r.faults.Calls() + nth
+		r.faults.SetHook(vfs.FailCall(at, vfs.ErrIO))
+		in := r.ask(replies["B"], "", nil)
+		_ = r.engine.tenant("APP").stream("S").Inspect(func() {}) // its turn is over
+		reached = r.faults.Calls() >= at
+		r.faults.SetHook(nil)
+		r.stop()
+		if _, confirmed := in.poll(); confirmed {
+			after := startRig(t, r.disk, true)
+			holds(t, after.bench, fmt.Sprint("fault at call ", nth), 0, 2)
+			after.stop()
+		} else if !reached {
+			t.Error("it is not confirmed without a fault")
+		}
+	}
+}
