@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/group"
 	"github.com/midge-nats/midge/internal/metrics"
+	"github.com/midge-nats/midge/internal/slack"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/server/otel"
 )
@@ -130,6 +131,9 @@ func (p *program) serve(values flagValues) int {
 	srv, err := server.NewServer(opts)
 	if err != nil {
 		return p.fail(err)
+	}
+	if opts.JetStream {
+		slack.Widen()
 	}
 	srv.ConfigureLogger()
 	exporter := otel.Enable(srv)

@@ -57,6 +57,7 @@ var graph = []layer{
 	{packages: []string{"internal/access"}, may: []string{"internal/subject", "internal/sublist", "protocol"}},
 	{packages: []string{"internal/conflang"}, may: []string{"internal/textfile"}},
 	{packages: []string{"conf"}, may: []string{"internal/conflang", "internal/subject", "internal/textfile", jwt}},
+	{packages: []string{"internal/slack"}, may: []string{"golang.org/x/sys/unix"}},
 	{packages: []string{"internal/process"}, may: []string{"conf"}},
 	{packages: []string{"internal/explain"}, may: []string{"conf", "internal/subject"}},
 	{packages: []string{"internal/websocket"}, may: join(helpers, "protocol", gobwas, compress)},
@@ -114,6 +115,7 @@ var graph = []layer{
 			"protocol", "internal/subject", "internal/token", nuid},
 	},
 	{packages: []string{"jetstream/dedupe"}},
+	{packages: []string{"jetstream/upkeep"}, may: []string{"internal/garbage", "jetstream/store"}},
 	{packages: []string{"jetstream/republish"}, may: []string{"internal/subject", "jetstream/api", "jetstream/clock", "jetstream/lifecycle", "jetstream/store"}},
 	{packages: []string{"jetstream/entry"}, may: []string{"jetstream/api", "jetstream/dedupe", "jetstream/layout", "jetstream/replica", "jetstream/store/..."}},
 	{ // Archives and their way to a client and back; knows no streams.
@@ -123,7 +125,7 @@ var graph = []layer{
 	{ // One copy of a stream. What it needs of its account is an interface.
 		packages: []string{"jetstream/stream"},
 		may: join(helpers, "core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/clock", "jetstream/advisory", "jetstream/layout", "jetstream/lifecycle",
-			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "jetstream/republish", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
+			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "jetstream/republish", "jetstream/upkeep", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
 	},
 	{packages: []string{"jetstream/direct"}, may: []string{"core", "jetstream/api", "jetstream/republish", "jetstream/store", "jetstream/stream", "protocol"}},
 	{packages: []string{"jetstream/member"}, may: []string{"core", "internal/gatewayreply", "internal/group", "jetstream/api", "jetstream/entry", "jetstream/peers", "jetstream/quorum", "jetstream/replica", "jetstream/store/...", "jetstream/stream"}},
@@ -138,7 +140,7 @@ var graph = []layer{
 	},
 	{ // Accounts, the API, and who answers.
 		packages: []string{"jetstream"},
-		may:      join(helpers, "internal/garbage", "core", "jetstream/...", "protocol", "internal/subject", "internal/drops"),
+		may:      join(helpers, "core", "jetstream/...", "protocol", "internal/subject", "internal/drops"),
 	},
 
 	// They serve any server's trace messages.
@@ -179,7 +181,7 @@ var graph = []layer{
 	},
 	{ // The command joins everything.
 		packages: []string{"cmd/..."},
-		may: join(helpers, "server/...", "conf", "trace/...", "jetstream/api", "jetstream/takeover", "jetstream/natsstore", "jetstream/vfs", "jetstream/store/...", "internal/metrics", "internal/process", "internal/textfile", "internal/subject",
+		may: join(helpers, "server/...", "conf", "trace/...", "jetstream/api", "jetstream/takeover", "jetstream/natsstore", "jetstream/vfs", "jetstream/store/...", "internal/metrics", "internal/process", "internal/slack", "internal/textfile", "internal/subject",
 			"internal/monitor", "internal/explain", "internal/tracepage", "internal/livepage", "internal/otlp", "internal/exporter", cobra, pflag, natsgo, nkeys, xsys, slimotlp),
 	},
 	{packages: []string{"internal/garbage", "internal/lint", "internal/testsum", "internal/logtest", "internal/seedtest"}},
