@@ -25,6 +25,8 @@ type Former struct {
 	Index uint64 `json:"index,omitempty"`
 	// Last is the last sequence of the copy.
 	Last uint64 `json:"last"`
+	// Missing is about how many messages the copy lacks because its files were damaged or cut short.
+	Missing uint64 `json:"missing,omitempty"`
 }
 
 // Compare returns a number above 0 if a copy has what the other one may lack, and below 0 if it is

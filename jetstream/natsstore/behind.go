@@ -1,8 +1,10 @@
 package natsstore
 
 import (
-	"encoding/binary"
+	"bytes"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"time"
@@ -11,151 +13,300 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
+// A server that is killed leaves a stream's blocks behind the log of its copies: it had not heard yet
+// that the last entries were agreed on, or had acknowledged them and not written the blocks yet.
+
 // Log is what the log of a stream's copies has on one of its servers.
 type Log struct {
 	// Term and Index are those of its newest entry, 0 if there is none.
 	Term, Index uint64
-	// Behind are the messages behind the stream's newest one, in their order: the server had
-	// them and had not heard yet that more than half of the servers have them too. They have no
-	// sequence.
-	Behind []store.Record
+	// Behind are the changes that follow the stream's last sequence, in their order.
+	Behind []Change
+	// Missing counts the sequences that Behind skips because neither blocks nor log have them.
+	Missing uint64
 }
 
-// maxBehind bounds the bytes of messages behind a stream.
-const maxBehind = 256 << 20
+// Change is an entry of a stream's log. One of Message, Skip, Delete and Purge is set.
+type Change struct {
+	// Message gets the next sequence, unless the stream refuses it: releases before 2.12 log
+	// messages first and check them afterwards.
+	Message *store.Record
+	// Checked is set if the message was logged only after Nats-Expected-Last-Subject-Sequence was met.
+	Checked bool
+	// Skip is how many sequences get no message.
+	Skip uint64
+	// Delete is the sequence of a message that is deleted.
+	Delete uint64
+	Purge  *store.Purge
+}
+
+// Stored describes the stream whose log is read.
+type Stored struct {
+	// Last is the last sequence that its blocks have.
+	Last uint64
+	// Duplicates is how long the ids of messages count.
+	Duplicates time.Duration
+	// Mirror is set if it is one: a mirror keeps messages with the same id.
+	Mirror bool
+}
+
+// maxBehind bounds the bytes of the changes behind a stream, each of which counts changeBytes more.
+const (
+	maxBehind   = 256 << 20
+	changeBytes = 64
+)
 
 var (
 	errBehind = errors.New("there is more behind the newest message than any server leaves")
-	errGap    = errors.New("there are changes behind the newest message that midge does not know")
+	errOrder  = errors.New("the messages behind the newest one are out of order")
 )
 
-// ReadLog reads the log of a stream's copies. Within a window the ids of messages count.
-func (c *Cluster) ReadLog(s *Stream, window time.Duration) (*Log, error) {
-	l := new(Log)
+// ReadLog reads the log of a stream's copies. With an error it returns the changes before the
+// entry that has caused it.
+func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
+	r := &logReader{Stored: stored, ids: make(map[string]int64)}
 	a := c.Streams[s.Ref]
 	if a == nil || a.group == "" {
-		return l, nil
+		return &r.log, nil
 	}
 	g, err := openGroup(c.groups, a.group, c.keys)
 	if errors.Is(err, fs.ErrNotExist) {
-		return l, nil
+		return &r.log, nil // the stream has one copy
+	}
+	if err == nil {
+		r.ends, err = s.findEnds()
 	}
 	if err != nil {
-		return l, err
+		return &r.log, err
 	}
-	newest, err := s.newest()
-	if err != nil {
-		return l, err
-	}
-	size, expected := 0, uint64(0)
-	ids := make(map[string]int64)
+	r.beginAt(g.snapshot)
 	err = g.each(func(work []byte) error {
-		m, before, ok := parseWork(work)
-		if !ok {
-			return nil
+		if err := r.readEntry(work); r.err == nil {
+			r.err = err
 		}
-		id := string(protocol.HeaderValue(m.Header, "Nats-Msg-Id"))
-		at, again := ids[id]
-		again = again && id != "" && m.Time-at < int64(window) // old releases have it in the log all the same
-		if !again && id != "" {
-			ids[id] = m.Time
-		}
-		if before < newest.Seq || m.Time == newest.Time && string(m.Subject) == string(newest.Subject) {
-			l.Behind, size, expected = nil, 0, 0 // it is in the stream, and so is all that came before
-			return nil
-		}
-		if expected != 0 && before != expected {
-			return errGap
-		}
-		if expected = before + 1; again {
-			return nil
-		}
-		if size += len(m.Subject) + len(m.Header) + len(m.Payload); size > maxBehind {
-			return errBehind
-		}
-		m.Subject, m.Header, m.Payload = slices.Clone(m.Subject), slices.Clone(m.Header), slices.Clone(m.Payload)
-		l.Behind = append(l.Behind, m)
 		return nil
 	})
-	l.Term, l.Index = g.term, g.index
-	return l, err
+	r.log.Term, r.log.Index = g.term, g.index
+	return &r.log, errors.Join(err, r.err)
 }
 
-// newest returns the newest message that was ever stored, also if it is gone since. Only its
-// sequence, time and subject count; without any there is the last sequence.
-func (s *Stream) newest() (last store.Record, err error) {
-	if s.index != nil {
-		last.Seq = s.index.last
+// logReader collects the changes of a log, and starts anew at each message that the stream has.
+type logReader struct {
+	Stored
+	ends []store.Record // see findEnds; those that the log has not reached yet
+
+	log  Log
+	size int   // of log.Behind
+	err  error // why log.Behind ends early
+
+	last    uint64           // the last sequence with log.Behind, if none of it is refused
+	refused uint64           // a message's number minus its sequence
+	ids     map[string]int64 // times of the messages with ids that were not checked
+	batch   []loggedMessage  // an atomic batch before its commit
+}
+
+// beginAt takes the numbers of the log's snapshot.
+func (r *logReader) beginAt(snapshot []byte) {
+	r.startAnew()
+	s, err := parseSnapshot(snapshot)
+	if err != nil {
+		s = streamSnapshot{} // reachesEnd finds the numbers then
 	}
-	for _, number := range slices.Backward(s.blocks) {
-		raw, err := s.rawBlock(number)
+	r.refused = s.Refused
+	r.ends = slices.DeleteFunc(r.ends, func(end store.Record) bool { return end.Seq <= s.Last || end.Seq > r.Last })
+	switch {
+	case s.Last <= r.last:
+	case s.Messages == 0: // what the blocks lack was removed anyway
+		r.addSkip(s.Last - r.last)
+	default:
+		r.addMissing(s.Last - r.last)
+	}
+}
+
+// startAnew drops the changes so far: the stream has them.
+func (r *logReader) startAnew() {
+	r.log, r.size, r.err, r.last = Log{}, 0, nil, r.Last
+}
+
+// readEntry adds the change of one entry. Other kinds of entries change no message.
+func (r *logReader) readEntry(work []byte) error {
+	switch work[0] {
+	case storeMessage, storePacked:
+		m, err := parseMessage(work)
 		if err != nil {
-			return last, err
+			return err
+		}
+		r.dropBatch(&m)
+		return r.readMessage(&m)
+	case stageMessage, commitBatch:
+		return r.readBatchMessage(work)
+	case skipSequences:
+		var skip struct{ First, Num uint64 }
+		if err := json.Unmarshal(work[1:], &skip); err != nil {
+			return err
+		}
+		if end := skip.First + skip.Num - 1; skip.Num > 0 && end > r.last {
+			r.addSkip(end - r.last)
+		}
+	case deleteMessage:
+		var d struct{ Seq uint64 }
+		if err := json.Unmarshal(work[1:], &d); err != nil || d.Seq == 0 {
+			return err
+		}
+		r.add(Change{Delete: d.Seq}, 0)
+	case purgeMessages:
+		p, err := parsePurge(work)
+		if err != nil {
+			return err
+		}
+		r.add(Change{Purge: &p}, len(p.Filter))
+	}
+	return nil
+}
+
+// readBatchMessage holds the messages of an atomic batch back until its commit.
+func (r *logReader) readBatchMessage(work []byte) error {
+	m, place, err := parseBatchMessage(work)
+	if err != nil {
+		return err
+	}
+	if place == 1 {
+		r.dropBatch(&m)
+	}
+	r.batch = append(r.batch, m)
+	if work[0] != commitBatch {
+		return nil
+	}
+	batch := r.batch
+	if r.batch = nil; uint64(len(batch)) != place {
+		return fmt.Errorf("%w: a batch of %d messages has %d", errEntry, place, len(batch))
+	}
+	for i := range batch {
+		if err := r.readMessage(&batch[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropBatch drops a batch whose leader was gone before the commit. next may count its messages or not.
+func (r *logReader) dropBatch(next *loggedMessage) {
+	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
+		r.refused += uint64(n)
+	}
+	r.batch = nil
+}
+
+// reachesEnd reports whether m is a message that the stream ends with. Its sequence is known then,
+// and so is how many messages were refused before it.
+func (r *logReader) reachesEnd(m *loggedMessage) bool {
+	i := slices.IndexFunc(r.ends, func(end store.Record) bool {
+		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)
+		return same && end.Time == m.Time && m.number-r.refused >= end.Seq // the messages of a batch have one time
+	})
+	if i < 0 {
+		return false
+	}
+	r.refused, r.ends = m.number-r.ends[i].Seq, r.ends[i+1:]
+	return true
+}
+
+// readMessage adds a message, unless the stream has it.
+func (r *logReader) readMessage(m *loggedMessage) error {
+	seq, repeated := m.number-r.refused, r.isRepeated(m)
+	switch {
+	case r.reachesEnd(m), seq <= r.Last && r.last == r.Last:
+		r.startAnew()
+		return nil
+	case seq <= r.last:
+		return errOrder
+	case seq > r.last+1:
+		r.addMissing(seq - r.last - 1)
+	}
+	switch {
+	case repeated:
+		r.last++
+	case len(m.Subject) == 0:
+		r.addSkip(1)
+	default:
+		r.last++
+		rec := &store.Record{Time: m.Time, Subject: slices.Clone(m.Subject), Header: slices.Clone(m.Header), Payload: slices.Clone(m.Payload)}
+		r.add(Change{Message: rec, Checked: m.checked}, len(m.Subject)+len(m.Header)+len(m.Payload))
+	}
+	return nil
+}
+
+// isRepeated reports whether a message was refused for its id, and otherwise remembers the id.
+func (r *logReader) isRepeated(m *loggedMessage) bool {
+	id := protocol.HeaderValue(m.Header, "Nats-Msg-Id")
+	if m.checked || r.Mirror || len(id) == 0 {
+		return false
+	}
+	if at, ok := r.ids[string(id)]; ok && m.Time-at < int64(r.Duplicates) {
+		return true
+	}
+	r.ids[string(id)] = m.Time
+	return false
+}
+
+func (r *logReader) addMissing(count uint64) {
+	if r.err == nil {
+		r.log.Missing += count
+	}
+	r.addSkip(count)
+}
+
+func (r *logReader) addSkip(count uint64) {
+	r.last += count
+	if n := len(r.log.Behind); r.err == nil && n > 0 && r.log.Behind[n-1].Skip > 0 {
+		r.log.Behind[n-1].Skip += count
+		return
+	}
+	r.add(Change{Skip: count}, 0)
+}
+
+// add adds a change with some bytes of text, unless an earlier one could not be added.
+func (r *logReader) add(c Change, size int) {
+	if r.size += size + changeBytes; r.err == nil && r.size > maxBehind {
+		r.err = errBehind
+	}
+	if r.err == nil {
+		r.log.Behind = append(r.log.Behind, c)
+	}
+}
+
+// findEnds returns the newest message in the blocks, dead or alive, followed by the sequence and time
+// of a newer one if only an index or a tombstone tells of that.
+func (s *Stream) findEnds() ([]store.Record, error) {
+	var newest, gone store.Record
+	seen := func(seq uint64, at int64) {
+		if seq > gone.Seq {
+			gone = store.Record{Seq: seq, Time: at}
+		}
+	}
+	if s.index != nil {
+		seen(s.index.last, s.index.lastTime)
+	}
+	v := visitor{message: func(m *store.Record) error { newest = *m; return nil }, tombstone: seen, skipped: seen, damage: func(int, int) {}}
+	for i := len(s.blocks) - 1; i >= 0 && newest.Seq == 0; i-- {
+		if old := s.blockIndex(s.blocks[i]); old != nil {
+			seen(old.last, old.lastTime)
+		}
+		raw, err := s.rawBlock(s.blocks[i])
+		if err != nil {
+			return nil, err
 		}
 		plain, _ := plainBlock(raw)
-		found := false
-		v := visitor{
-			message: func(m *store.Record) error {
-				if m.Seq >= last.Seq {
-					last = store.Record{Seq: m.Seq, Time: m.Time, Subject: slices.Clone(m.Subject)}
-				}
-				found = true
-				return nil
-			},
-			tombstone: func(seq uint64, _ int64) { last.Seq = max(last.Seq, seq) },
-			skipped:   func(seq uint64, _ int64) { last.Seq = max(last.Seq, seq) },
-			damage:    func(int, int) {},
-		}
-		if err := v.visit(s.Name, number, plain); err != nil || found {
-			return last, err
+		if err := v.visit(s.Name, s.blocks[i], plain); err != nil {
+			return nil, err
 		}
 	}
-	return last, nil
-}
-
-// What an entry of a stream's log does.
-const (
-	storeMessage = 4
-	storePacked  = 14 // the same, compressed
-)
-
-// parseWork reads an entry that stores a message:
-//
-//	4 | last sequence before 8 | time 8 | length 2, subject | length 2, reply | length 2, header | length 4, payload
-func parseWork(b []byte) (m store.Record, before uint64, ok bool) {
-	kind, b := b[0], b[1:]
-	if kind == storePacked {
-		var err error
-		if b, err = decode(b); err != nil {
-			return m, 0, false
-		}
-	} else if kind != storeMessage {
-		return m, 0, false
+	var ends []store.Record
+	if newest.Seq > 0 {
+		ends = append(ends, newest)
 	}
-	if len(b) < 16 {
-		return m, 0, false
+	if gone.Seq > newest.Seq {
+		ends = append(ends, gone)
 	}
-	before, m.Time = binary.LittleEndian.Uint64(b), int64(binary.LittleEndian.Uint64(b[8:]))
-	b = b[16:]
-	part := func(length int) (p []byte) {
-		if len(b) < length {
-			ok = false
-			return nil
-		}
-		n := uint64(binary.LittleEndian.Uint16(b))
-		if length == 4 {
-			n = uint64(binary.LittleEndian.Uint32(b))
-		}
-		if b = b[length:]; n > uint64(len(b)) {
-			ok = false
-			return nil
-		}
-		p, b = b[:n:n], b[n:]
-		return p
-	}
-	ok = true
-	m.Subject = part(2)
-	part(2)
-	m.Header, m.Payload = part(2), part(4)
-	return m, before, ok
+	return ends, nil
 }

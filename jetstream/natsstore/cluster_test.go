@@ -1,7 +1,6 @@
 package natsstore
 
 import (
-	"encoding/binary"
 	"fmt"
 	"testing"
 	"testing/fstest"
@@ -10,24 +9,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 	"github.com/midge-nats/midge/jetstream/store"
 )
-
-// appendWork appends an entry to the log of a group, as a server of term 3 writes it.
-func appendWork(b []byte, group string, index uint64, work string) []byte {
-	p := []byte("leaderID")
-	for _, n := range []uint64{3, index - 1, 3, index - 1} {
-		p = binary.LittleEndian.AppendUint64(p, n)
-	}
-	p = binary.LittleEndian.AppendUint16(p, 1)
-	p = append(binary.LittleEndian.AppendUint32(p, uint32(len(work)+1)), workEntry)
-	return samples.AppendRecord(b, group+"-1", index, 1, "", "", string(p)+work)
-}
-
-func storeWork(before uint64, at int64, header, payload string) string {
-	b := binary.LittleEndian.AppendUint64([]byte{storeMessage}, before)
-	b = append(binary.LittleEndian.AppendUint64(b, uint64(at)), "\x01\x00s\x00\x00"...)
-	b = append(binary.LittleEndian.AppendUint16(b, uint16(len(header))), header...)
-	return string(append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...))
-}
 
 // What the log of a stream's copies has behind the newest message is found: not what is in the stream
 // already, and no message twice that its publisher has sent twice. The list of streams knows which were
@@ -38,11 +19,11 @@ func TestClusterIsRead(t *testing.T) {
 	var list, log []byte
 	assigned := `{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`
 	for i, work := range []string{"\x00" + fmt.Sprintf(assigned, "S"), "\x00" + fmt.Sprintf(assigned, "GONE"), "\x01" + `{"stream":"S"}`, "\x02" + fmt.Sprintf(assigned, "GONE")} {
-		list = appendWork(list, listGroup, uint64(i+1), work)
+		list = samples.AppendWork(list, listGroup, uint64(i+1), work)
 	}
 	id := "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n"
-	for i, work := range []string{storeWork(0, 11, "", "one"), storeWork(1, 12, "", "two"), storeWork(2, 13, id, "three"), storeWork(3, 14, id, "three"), storeWork(4, 15, "", "four")} {
-		log = appendWork(log, "G", uint64(i+1), work)
+	for i, work := range []string{samples.StoreWork(0, 11, "s", "", "one"), samples.StoreWork(1, 12, "s", "", "two"), samples.StoreWork(2, 13, "s", id, "three"), samples.StoreWork(3, 14, "s", id, "three"), samples.StoreWork(4, 15, "s", "", "four")} {
+		log = samples.AppendWork(log, "G", uint64(i+1), work)
 	}
 	root["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: list}
 	root["SYS/_js_/_meta_/peers.idx"] = &fstest.MapFile{Data: []byte{3, 0, 0, 0}}
@@ -56,8 +37,8 @@ func TestClusterIsRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := c.ReadLog(s, time.Minute)
-	if err != nil || l.Term != 3 || l.Index != 5 || len(l.Behind) != 2 || string(l.Behind[0].Payload) != "three" || string(l.Behind[1].Payload) != "four" {
+	l, err := c.ReadLog(s, Stored{Last: 2, Duplicates: time.Minute})
+	if err != nil || l.Term != 3 || l.Index != 5 || len(l.Behind) != 2 || string(l.Behind[0].Message.Payload) != "three" || string(l.Behind[1].Message.Payload) != "four" {
 		t.Errorf("%+v, %v", l, err)
 	}
 }
@@ -82,12 +63,12 @@ func TestConsumersAdvance(t *testing.T) {
 		root := fstest.MapFS{}
 		samples.AddStream(root, "A", "S", `{"name":"S"}`, samples.AppendRecord(nil, "S-1", 9, 11, "s", "", "one"))
 		samples.AddConsumer(root, "A", "S", "C", fmt.Sprintf(`{"ack_policy":%q}`, x.policy), []byte(x.file))
-		list := appendWork(nil, listGroup, 1, "\x00"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
-		list = appendWork(list, listGroup, 2, "\x01"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:06Z","stream":"S","name":"C","group":{"name":"GC"}}`)
-		list = appendWork(list, listGroup, 3, "\x0b"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
+		list := samples.AppendWork(nil, listGroup, 1, "\x00"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
+		list = samples.AppendWork(list, listGroup, 2, "\x01"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:06Z","stream":"S","name":"C","group":{"name":"GC"}}`)
+		list = samples.AppendWork(list, listGroup, 3, "\x0b"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
 		var b []byte
 		for i, work := range log {
-			b = appendWork(b, "GC", uint64(i+1), work)
+			b = samples.AppendWork(b, "GC", uint64(i+1), work)
 		}
 		root["SYS/_js_/_meta_/msgs/1.blk"], root["SYS/_js_/GC/msgs/1.blk"] = &fstest.MapFile{Data: list}, &fstest.MapFile{Data: b}
 		c, err := OpenCluster(root, nil)
@@ -104,4 +85,23 @@ func TestConsumersAdvance(t *testing.T) {
 			t.Errorf("%s: %+v of %+v", name, got.State, got)
 		}
 	}
+}
+
+// Reading any entries of a stream's log ends without a crash, and yields no more than they hold.
+func FuzzStreamLog(f *testing.F) {
+	message := samples.StoreWork(1, 12, "s", "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n", "two")
+	f.Add([]byte("*\x01\x01\x20\x01\x01\x00\x00"), []byte(message), []byte(samples.BatchWork(1, true, message)))
+	f.Add([]byte(`{"messages":1,"last_seq":4,"clfs":2}`), []byte("\x0f"+`{"First":5,"Num":2}`), []byte("\x05"+`{"last_seq":6,"request":{"keep":1}}`))
+	f.Fuzz(func(t *testing.T, snapshot, first, second []byte) {
+		r := &logReader{Stored: Stored{Last: 1, Duplicates: time.Minute}, ends: []store.Record{{Seq: 1, Time: 11}}, ids: map[string]int64{}}
+		r.beginAt(snapshot)
+		for _, work := range [][]byte{first, second} {
+			if len(work) > 0 && r.readEntry(work) != nil {
+				return
+			}
+		}
+		if len(r.log.Behind) > 5 { // each entry may follow a gap
+			t.Errorf("%d changes", len(r.log.Behind))
+		}
+	})
 }

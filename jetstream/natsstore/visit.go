@@ -19,9 +19,33 @@ type Visitor struct {
 	// Dead, if it is there, is called with the messages that are still in a block
 	// although an index has them as gone.
 	Dead func(*store.Record)
+	// Damaged, if it is there, is called where messages are lost. last is the last of them if an index
+	// or the beginning of a record tells it, else 0. Without Damaged it counts as given out.
+	Damaged func(last uint64)
 	// Block is called behind each block, with how many are done and the last
 	// sequence and time that the stream had given out by then.
 	Block func(done int, last uint64, lastTime int64) error
+}
+
+// noteLost passes the last sequence of lost messages on. A publisher may have been told it.
+func (v *Visitor) noteLost(last uint64, seen func(uint64, int64)) {
+	if v.Damaged != nil {
+		v.Damaged(last)
+	} else {
+		seen(last, 0)
+	}
+}
+
+// noteIndexEnd passes the last sequence of an index on, which may be nil, when the blocks that it is about
+// have gone up to last. After a power cut they can lack messages that the index has.
+func (v *Visitor) noteIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
+	switch {
+	case x == nil:
+	case x.last > last && x.live(x.last) && v.Damaged != nil:
+		v.Damaged(x.last)
+	default:
+		seen(x.last, x.lastTime)
+	}
 }
 
 // Blocks returns how many blocks there are.
@@ -47,15 +71,15 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 			last, lastTime = seq, max(lastTime, at)
 		}
 	}
-	if s.index != nil {
-		seen(s.index.last, s.index.lastTime)
-	}
 	for i, number := range s.blocks {
 		if i < skip {
 			continue
 		}
 		if err := s.visitBlock(number, v, seen); err != nil {
 			return fmt.Errorf("%s: %w", s.file(number, ".blk"), err)
+		}
+		if i == len(s.blocks)-1 {
+			v.noteIndexEnd(s.index, last, seen)
 		}
 		if err := v.Block(i+1, last, lastTime); err != nil {
 			return err
@@ -67,6 +91,7 @@ func (s *Stream) Visit(skip int, v *Visitor) error {
 		})
 	}
 	if len(s.blocks) == 0 {
+		v.noteIndexEnd(s.index, 0, seen)
 		return v.Block(0, last, lastTime)
 	}
 	return nil
@@ -83,9 +108,6 @@ func (s *Stream) visitBlock(number uint64, v *Visitor, seen func(uint64, int64))
 // visitRecords goes through a block that was decrypted. old is the index that 2.9 has
 // of it, nil for none.
 func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor, seen func(uint64, int64)) error {
-	if old != nil {
-		seen(old.last, old.lastTime)
-	}
 	plain, damaged := plainBlock(raw)
 	if damaged {
 		s.note("%s: parts of it cannot be decompressed", s.file(number, ".blk"))
@@ -113,14 +135,17 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 		skipped: seen,
 		damage: func(offset, bytes int) {
 			s.note("%s: %d bytes at %d are damaged or were never finished", s.file(number, ".blk"), bytes, offset)
+			begun := uint64(0)
 			if rest := plain[offset:]; len(rest) >= recordHead && binary.LittleEndian.Uint64(rest[4:]) == last+1 {
-				seen(last+1, 0) // a publisher may have been told that sequence
+				begun = last + 1
 			}
+			v.noteLost(begun, seen)
 		},
 	}
 	if err := b.visit(s.Name, number, plain); err != nil {
 		return err
 	}
+	v.noteIndexEnd(old, last, seen)
 	for _, seq := range deleted {
 		if err := v.Deleted(seq); err != nil {
 			return err

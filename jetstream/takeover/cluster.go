@@ -3,18 +3,14 @@ package takeover
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path"
 	"slices"
-	"strconv"
 
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/natsstore"
-	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
-	"github.com/midge-nats/midge/protocol"
 )
 
 // A server that belonged to a cluster has copies of streams that others have too, and perhaps of
@@ -75,52 +71,6 @@ func (imp *importer) openCluster(root fs.FS) error {
 		err = metafile.Write(imp.FS, path.Join(imp.Dir, importedDir), formerListName, text)
 	}
 	return err
-}
-
-// appendLogTail adds the messages that the log of the stream's group has after the newest stored one:
-// other servers may have them, and they may have been acknowledged. It also records the copy's position.
-func (c *streamCopy) appendLogTail() error {
-	if c.imp.cluster == nil {
-		return nil
-	}
-	log, err := c.imp.cluster.ReadLog(c.from, c.config.Duplicates)
-	if err != nil {
-		c.from.Notes = append(c.from.Notes, fmt.Sprintf("the log of its copies cannot be read to its end: %v", err))
-	}
-	for _, m := range log.Behind {
-		if !c.meetsExpectations(&m) {
-			continue // its publisher was refused
-		}
-		m.Seq = c.store.State().LastSeq + 1
-		c.recs = append(c.recs, c.withTTL(m))
-		if err := c.storeBlock(); err != nil {
-			return err
-		}
-	}
-	if err := c.eachPosition(c.resetConsumer); err != nil { // a position may lie beyond what was the newest message
-		return err
-	}
-	if err := c.store.Commit(0); err != nil {
-		return err
-	}
-	if !slices.Contains(c.imp.Alone, c.from.Name) {
-		c.former = &layout.Former{Replicas: c.replicas, Term: log.Term, Index: log.Index, Last: c.store.State().LastSeq}
-	}
-	return nil
-}
-
-// meetsExpectations reports whether a message's Nats-Expected headers hold. Old releases have
-// refused messages in their logs too.
-func (c *streamCopy) meetsExpectations(m *store.Record) bool {
-	for name, have := range map[string]uint64{
-		"Nats-Expected-Last-Sequence":         c.store.State().LastSeq,
-		"Nats-Expected-Last-Subject-Sequence": c.store.SubjectState(string(m.Subject)).Last,
-	} {
-		if v := protocol.HeaderValue(m.Header, name); v != nil && string(v) != strconv.FormatUint(have, 10) {
-			return false
-		}
-	}
-	return true
 }
 
 // settleWaiting handles a copy that was taken over earlier and waits for those of other servers. It

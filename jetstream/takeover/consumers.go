@@ -22,12 +22,20 @@ func (c *streamCopy) copyConsumers() error {
 			return fmt.Errorf("consumer %q: %w", from.Name, err)
 		}
 	}
+	if err := c.copyCursors(); err != nil {
+		return err
+	}
+	return c.store.Commit(0)
+}
+
+// copyCursors sets where the copying of the stream's sources goes on.
+func (c *streamCopy) copyCursors() error {
 	for _, src := range c.config.Sources {
 		if err := c.resetConsumer(origin.CursorName(src), c.mark.Sources.state(src)); err != nil {
 			return err
 		}
 	}
-	return c.store.Commit(0)
+	return nil
 }
 
 func (c *streamCopy) copyConsumer(from *natsstore.Consumer) error {

@@ -33,6 +33,7 @@ type copyMark struct {
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
 	Last    uint64              `json:"last"`
 	Sources sourcePositions     `json:"sources,omitempty"`
+	Damage  damage              `json:"damage,omitzero"`
 }
 
 // How often the mark is written, and how many missing messages it may name: with
@@ -92,7 +93,7 @@ func (c *streamCopy) copyAndCompare() error {
 	}
 	err := c.compareWithOriginal()
 	if err == nil {
-		err = c.appendLogTail()
+		err = c.applyLogTail()
 	}
 	if err == nil {
 		err = c.findReturned()
@@ -110,15 +111,20 @@ func (c *streamCopy) copyContents() error {
 	if c.mark.Copied == 0 {
 		c.mark.Sources.addSaved(c.from)
 	}
+	note := func(m *store.Record) {
+		c.mark.Sources.noteMessage(m)
+		c.mark.Damage.noteSound(m.Seq)
+	}
 	err := c.from.Visit(c.mark.Copied, &natsstore.Visitor{
 		Message: func(m *store.Record) error {
-			c.mark.Sources.noteMessage(m)
+			note(m)
 			if m.Seq > have {
 				c.recs = append(c.recs, c.withTTL(*m))
 			}
 			return nil
 		},
-		Dead:    c.mark.Sources.noteMessage,
+		Dead:    note,
+		Damaged: c.mark.Damage.noteLost,
 		Deleted: func(seq uint64) error { c.gone = append(c.gone, seq); return nil },
 		Block: func(done int, last uint64, _ int64) error {
 			c.mark.Last = max(c.mark.Last, last)
@@ -132,15 +138,24 @@ func (c *streamCopy) copyContents() error {
 	if err != nil {
 		return err
 	}
-	if c.mark.Last > c.store.State().LastSeq {
-		if err := c.store.Skip(c.mark.Last + 1); err != nil {
-			return err
-		}
+	if c.imp.cluster == nil { // else the log of its copies may have those messages
+		c.mark.Last = max(c.mark.Last, c.mark.Damage.Last)
+	}
+	if err := c.skipThrough(c.mark.Last); err != nil {
+		return err
 	}
 	if err := c.copyConsumers(); err != nil {
 		return err
 	}
 	return c.writeMark()
+}
+
+// skipThrough uses up the sequences up to last that the copy has not given out yet.
+func (c *streamCopy) skipThrough(last uint64) error {
+	if last <= c.store.State().LastSeq {
+		return nil
+	}
+	return c.store.Skip(last + 1)
 }
 
 // withTTL sets the TTL of a message from its header.

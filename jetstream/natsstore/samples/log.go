@@ -1,0 +1,54 @@
+package samples
+
+import (
+	"encoding/binary"
+	"fmt"
+	"testing/fstest"
+)
+
+// AppendWork appends an entry to the log of a group, as a server of term 3 writes it.
+func AppendWork(b []byte, group string, index uint64, work string) []byte {
+	p := []byte("leaderID")
+	for _, n := range []uint64{3, index - 1, 3, index - 1} {
+		p = binary.LittleEndian.AppendUint64(p, n)
+	}
+	p = binary.LittleEndian.AppendUint16(p, 1)
+	p = append(binary.LittleEndian.AppendUint32(p, uint32(len(work)+1)), 0)
+	return AppendRecord(b, group+"-1", index, 1, "", "", string(p)+work)
+}
+
+// StoreWork returns the entry that stores a message behind the number before, as releases before 2.11
+// write it. Later ones add a byte of flags.
+func StoreWork(before uint64, at int64, subject, header, payload string) string {
+	b := binary.LittleEndian.AppendUint64([]byte{4}, before)
+	b = binary.LittleEndian.AppendUint64(b, uint64(at))
+	for _, field := range []string{subject, "", header} {
+		b = append(binary.LittleEndian.AppendUint16(b, uint16(len(field))), field...)
+	}
+	return string(append(binary.LittleEndian.AppendUint32(b, uint32(len(payload))), payload...))
+}
+
+// BatchWork makes the entry of a message that of an atomic batch, whose last message commits it.
+func BatchWork(place byte, commit bool, message string) string {
+	kind := byte(16)
+	if commit {
+		kind = 17
+	}
+	return string([]byte{kind, 1, 0, 'B', place}) + message
+}
+
+// AddLog makes a stream one of a cluster of three servers, with a snapshot, which may be empty, and the
+// entries that follow it in the log of its copies.
+func AddLog(to fstest.MapFS, account, stream, snapshot string, entries ...string) {
+	assigned := fmt.Sprintf(`{"client":{"acc":%q},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`, account, stream)
+	to["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: AppendWork(nil, "_meta_", 1, "\x00"+assigned)}
+	to["SYS/_js_/_meta_/peers.idx"] = &fstest.MapFile{Data: []byte{3, 0, 0, 0}}
+	file := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, 3), 1) // term and index
+	file = append(append(file, 0, 0, 0, 0), snapshot...)
+	to["SYS/_js_/G/snapshots/snap.3.1"] = &fstest.MapFile{Data: binary.LittleEndian.AppendUint64(file, Sum("G", file))}
+	var log []byte
+	for i, work := range entries {
+		log = AppendWork(log, "G", uint64(i+2), work)
+	}
+	to["SYS/_js_/G/msgs/1.blk"] = &fstest.MapFile{Data: log}
+}
