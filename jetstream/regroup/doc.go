@@ -10,6 +10,7 @@
 //   - more than half of the copies that a stream had: one of them has everything that was agreed on.
 //
 // The copy with the newest log founds the stream's group, which gives the other servers new copies.
-// A server's old copy is kept aside until its new one has everything. A copy that has more than the
-// chosen one, or whose stream the former cluster had deleted, is kept for good.
+// If that one has lost messages, the copy with the most does. A server's old copy is kept aside until
+// its new one has everything. A copy that may have more than the chosen one, or whose stream the former
+// cluster had deleted, is kept for good.
 package regroup

@@ -20,6 +20,9 @@ type Copy struct {
 
 func (c *Copy) key() meta.Key { return meta.Key{Account: c.Account, Stream: c.Stream} }
 
+// countKept returns how many sequences the copy accounts for.
+func (c *Copy) countKept() uint64 { return c.Last - min(c.Missing, c.Last) }
+
 // offer is what a server has from its former cluster.
 type offer struct {
 	Server string `json:"server"`
@@ -84,6 +87,9 @@ func chooseCopies(offers []offer) map[string]*choice {
 		slices.SortFunc(list, func(a, b held) int {
 			return cmp.Or(b.Compare(&a.Former), b.compareLists(a.offer), cmp.Compare(a.Server, b.Server)) // the server with the newer list may have a newer configuration
 		})
+		if list[0].Missing > 0 { // the newest log does not help then
+			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countKept(), a.countKept()) })
+		}
 		best := &choice{Copy: list[0].Copy, holder: list[0].Server}
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {
 			best.servers = append(best.servers, c.Server)

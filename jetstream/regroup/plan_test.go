@@ -66,3 +66,19 @@ func TestNewestConsumersCount(t *testing.T) {
 		t.Error("a server with the newest of all gets them again")
 	}
 }
+
+// A copy whose files have lost messages gives way to one with more, but not to one that is far behind.
+func TestDamagedCopyGivesWay(t *testing.T) {
+	on := func(server string, index, last, missing uint64) offer {
+		return offer{Server: server, Copies: []Copy{{ID: "S", Former: layout.Former{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
+	}
+	for want, offers := range map[string][]offer{
+		"as new":  {on("damaged", 90, 90, 1), on("as new", 90, 90, 0)},
+		"older":   {on("damaged", 90, 90, 30), on("older", 88, 88, 0), on("far behind", 5, 5, 0)},
+		"damaged": {on("damaged", 90, 90, 30), on("far behind", 5, 5, 0)},
+	} {
+		if got := chooseCopies(offers)["S"].holder; got != want {
+			t.Errorf("the copy %q is chosen, want %q", got, want)
+		}
+	}
+}

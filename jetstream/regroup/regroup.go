@@ -257,6 +257,9 @@ func (p *Regrouper) removeReplaced() {
 		case l == nil || l.ID != c.ID:
 			continue
 		case l.Settings == nil: // the stream was deleted
+		case l.Former != nil && l.Former.Missing > 0:
+			p.logKept(c, "it may have messages that the copy which the stream began with had lost")
+			continue
 		case l.Former == nil || c.Compare(l.Former) > 0 || c.Last > l.Former.Last:
 			p.logKept(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was put together", c.Last))
 			continue
