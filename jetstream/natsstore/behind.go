@@ -103,6 +103,7 @@ type logReader struct {
 	refused uint64           // a message's number minus its sequence
 	ids     map[string]int64 // times of the messages with ids that were not checked
 	batch   []loggedMessage  // an atomic batch before its commit
+	staged  int              // its bytes
 }
 
 // beginAt takes the numbers of the log's snapshot.
@@ -173,12 +174,15 @@ func (r *logReader) readBatchMessage(work []byte) error {
 	if place == 1 {
 		r.dropBatch(&m)
 	}
+	if r.staged += len(m.Subject) + len(m.Header) + len(m.Payload) + changeBytes; r.staged > maxBehind {
+		return errBehind
+	}
 	r.batch = append(r.batch, m)
 	if work[0] != commitBatch {
 		return nil
 	}
 	batch := r.batch
-	if r.batch = nil; uint64(len(batch)) != place {
+	if r.batch, r.staged = nil, 0; uint64(len(batch)) != place {
 		return fmt.Errorf("%w: a batch of %d messages has %d", errEntry, place, len(batch))
 	}
 	for i := range batch {
@@ -194,7 +198,7 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.refused += uint64(n)
 	}
-	r.batch = nil
+	r.batch, r.staged = nil, 0
 }
 
 // reachesEnd reports whether m is a message that the stream ends with. Its sequence is known then,
@@ -213,6 +217,9 @@ func (r *logReader) reachesEnd(m *loggedMessage) bool {
 
 // readMessage adds a message, unless the stream has it.
 func (r *logReader) readMessage(m *loggedMessage) error {
+	if m.number <= r.refused {
+		return errOrder
+	}
 	seq, repeated := m.number-r.refused, r.isRepeated(m)
 	switch {
 	case r.reachesEnd(m), seq <= r.Last && r.last == r.Last:
