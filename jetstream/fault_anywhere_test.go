@@ -190,3 +190,43 @@ func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 		}
 	}
 }
+
+// A server that is short of descriptors while it starts does not store a message twice: the stream knows
+// its ids, or waits for the next start. One id is saved, its message being gone; the others are not. [J-23]
+func TestShortageAtStartLosesNoID(t *testing.T) {
+	publish := func(r rig, id string) (answer string) {
+		in := r.ask("a", headerBlock("Nats-Msg-Id", id), []byte("text"))
+		m, err := in.next()
+		must(t, err)
+		return m.payload
+	}
+	first := startRig(t, vfs.NewMem(), true)
+	must(t, first.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+	publish(first, "saved")
+	must(t, first.call("STREAM.PURGE.S", nil, nil))
+	first.stop()
+	first = startRig(t, first.disk, true)
+	defer first.stop()
+	publish(first, "stored")
+	publish(first, "last")
+	for nth, reached := 1, true; reached; nth++ {
+		disk := first.disk.Kill()
+		faults := &vfs.Faults{FS: disk, Hook: vfs.FailCall(nth, syscall.EMFILE)}
+		b, err := newBench(faults, func(o *Options) { o.SyncAlways = true })
+		if reached = faults.Calls() >= nth; err != nil {
+			continue
+		}
+		faults.SetHook(nil)
+		r := rig{b, disk, faults}
+		if _, err := r.streamInfo("S"); err != nil {
+			r.stop()
+			r = startRig(t, disk, true)
+		}
+		for _, id := range []string{"saved", "stored", "last"} {
+			if answer := publish(r, id); !strings.Contains(answer, "duplicate") {
+				t.Errorf("shortage at call %d: the id %q is answered with %s", nth, id, answer)
+			}
+		}
+		r.stop()
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/dedupe"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -65,47 +66,46 @@ func (s *Stream) saveDedupeLater() {
 }
 
 // loadDedupe reads what saveDedupe wrote and returns the last sequence it covers, 0 for none.
-func (s *Stream) loadDedupe() uint64 {
+func (s *Stream) loadDedupe() (uint64, error) {
 	if s.Dir == "" {
-		return 0
+		return 0, nil
 	}
 	o := s.Env
 	meta, err := metafile.Read(o.FS, s.Dir, dedupeName)
 	if err != nil || meta.Damaged {
-		return 0 // the ids are recovered from the messages
-	}
-	text, err := format.Unseal(o.Cipher, [][]byte{o.Key, o.PreviousKey}, meta.Data)
-	if err != nil {
-		return 0
+		return 0, vfs.Shortage(err) // else the ids are recovered from the messages
 	}
 	var m dedupe.Saved
-	if json.Unmarshal(text, &m) != nil || m.Seq > s.Messages.State().LastSeq {
-		return 0
+	text, err := format.Unseal(o.Cipher, [][]byte{o.Key, o.PreviousKey}, meta.Data)
+	if err != nil || json.Unmarshal(text, &m) != nil || m.Seq > s.Messages.State().LastSeq {
+		return 0, nil //nolint:nilerr // they are recovered from the messages
 	}
 	for _, r := range m.IDs {
 		s.dedupe.Remember(r.ID, r.Seq, r.At)
 	}
 	s.dedupe.Last = m.Last
-	return m.Seq
+	return m.Seq, nil
 }
 
 // recoverDedupe restores the ids in the duplicate window and that of the last message, from the
-// saved ids and from the messages stored after them.
-func (s *Stream) recoverDedupe(now int64) {
+// saved ids and from the messages stored after them. It fails only for a shortage that passes.
+func (s *Stream) recoverDedupe(now int64) error {
 	s.dedupe = dedupe.IDs{Window: s.Config().Duplicates}
-	known := s.loadDedupe()
+	known, err := s.loadDedupe()
 	s.savedIDs.Store(known)
 	state := s.Messages.State()
-	if state.Messages == 0 || known == state.LastSeq {
-		return
+	if err != nil || state.Messages == 0 || known == state.LastSeq {
+		return err
 	}
-	last := s.lastID()
-	s.dedupe.Last = last
-	if s.dedupe.Window <= 0 {
-		return
+	last, err := s.lastID()
+	if s.dedupe.Last = last; err != nil || s.dedupe.Window <= 0 {
+		return err
 	}
 	for seq := max(known+1, s.Messages.SeqByTime(now-int64(s.dedupe.Window))); seq <= state.LastSeq; seq++ {
 		at, err := s.Messages.Next(nil, seq, &s.scratch)
+		if vfs.Short(err) {
+			return err
+		}
 		if err != nil && at == 0 {
 			break
 		}
@@ -115,6 +115,7 @@ func (s *Stream) recoverDedupe(now int64) {
 		}
 	}
 	s.dedupe.Last = last
+	return nil
 }
 
 // rewindIDs resets s.last and forgets the ids of the rolled-back messages behind it.
@@ -125,18 +126,18 @@ func (s *Stream) rewindIDs(last uint64) {
 	if s.last == before {
 		return
 	}
-	s.dedupe.Last = s.lastID()
+	s.dedupe.Last, _ = s.lastID() // after an error the window may have it
 	if id := s.dedupe.FindID(s.last); id != "" { // the message itself may be gone
 		s.dedupe.Last = id
 	}
 }
 
-// lastID returns the id of the last message, "" if it has none or is gone.
-func (s *Stream) lastID() string {
-	if s.Messages.Load(s.Messages.State().LastSeq, &s.scratch) != nil {
-		return ""
+// lastID returns the id of the last message, "" if it has none or is gone. It fails only for a shortage.
+func (s *Stream) lastID() (string, error) {
+	if err := s.Messages.Load(s.Messages.State().LastSeq, &s.scratch); err != nil {
+		return "", vfs.Shortage(err)
 	}
-	return string(protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id"))
+	return string(protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id")), nil
 }
 
 // rewind resets the stream to the state of its store after a commit was rolled back.

@@ -58,7 +58,9 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 	}
 	s.agreedConfig = cfg
 	s.lead()
-	s.recoverDedupe(s.clock.Read())
+	if err := s.recoverDedupe(s.clock.Read()); err != nil {
+		return errors.Join(err, st.Close())
+	}
 	s.countUsage()
 	return nil
 }

@@ -75,9 +75,8 @@ func (s *Stream) CommitRestored() error {
 	if err := s.commitChanges(); err != nil {
 		return err
 	}
-	s.recoverDedupe(s.clock.Now())
 	s.countUsage()
-	return nil
+	return s.recoverDedupe(s.clock.Now())
 }
 
 // RestoreIDs takes over the message ids of a stream that has stopped.

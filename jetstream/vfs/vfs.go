@@ -62,3 +62,11 @@ type File interface {
 	Size() (int64, error)
 	Close() error
 }
+
+// Shortage returns err if Short reports it, else nil.
+func Shortage(err error) error {
+	if Short(err) {
+		return err
+	}
+	return nil
+}

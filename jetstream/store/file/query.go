@@ -4,6 +4,7 @@ import (
 	"errors"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/expiry"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/subjects"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // retryIndex runs a query under the read lock; when it meets a damaged index,
@@ -270,11 +272,12 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 }
 
 // timeAtLocked returns the sequence and the time of the ith message of a segment. It
-// reports false for one that is removed, whose time may be erased, or cannot be read.
+// reports false for one that is removed, whose time may be erased, or is damaged.
+// In a shortage it returns the latest time there is, so that no message is passed over.
 func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, unixNano int64, ok bool) {
 	e, err := g.entry(i)
 	if err != nil {
-		return 0, 0, false
+		return g.base, math.MaxInt64, vfs.Short(err)
 	}
 	seq = g.seqOf(e)
 	if g.isDead(seq) {
@@ -284,7 +287,10 @@ func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, un
 	if !done {
 		err = s.loadDisk(g, e.Off(), r)
 	}
-	return seq, r.Time, err == nil
+	if err != nil {
+		return seq, math.MaxInt64, vfs.Short(err)
+	}
+	return seq, r.Time, true
 }
 
 // Expired implements store.Stream.

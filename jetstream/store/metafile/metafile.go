@@ -52,7 +52,7 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	}
 	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
-	if err := cmp.Or(shortage(curErr), shortage(oldErr)); err != nil { // which is newer is not known
+	if err := cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)); err != nil { // which is newer is not known
 		return fmt.Errorf("metadata %s: %w: %w", name, store.ErrFull, err)
 	}
 	generation := max(cur.Generation, old.Generation) + 1
@@ -98,7 +98,7 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	case missing(curErr) && missing(oldErr):
 		return Meta{}, fmt.Errorf("metadata %s: %w", name, vfs.ErrNotExist)
 	case vfs.Short(curErr) || vfs.Short(oldErr): // the other one may be out of date
-		return Meta{}, fmt.Errorf("metadata %s: %w", name, cmp.Or(shortage(curErr), shortage(oldErr)))
+		return Meta{}, fmt.Errorf("metadata %s: %w", name, cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)))
 	case curErr != nil && oldErr != nil:
 		return Meta{}, fmt.Errorf("metadata %s: %w: %w", name, store.ErrMeta, errors.Join(curErr, oldErr))
 	}
@@ -108,14 +108,6 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	}
 	m.Damaged = curErr != nil && !missing(curErr) || oldErr != nil && !missing(oldErr)
 	return m, nil
-}
-
-// shortage returns err if it is one of vfs.Short, else nil.
-func shortage(err error) error {
-	if vfs.Short(err) {
-		return err
-	}
-	return nil
 }
 
 // Salvage returns what may be the data of each generation, whether it verifies or
