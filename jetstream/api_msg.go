@@ -32,8 +32,8 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 	} else if errors.Is(err, stream.ErrStreamGone) {
 		return api.ErrStreamNotFound
 	}
-	if errors.Is(failed, store.ErrLost) {
-		return api.ErrStreamGeneralError.With(failed) // damaged must not look like deleted [J-66]
+	if err := store.ReadFailure(failed); err != nil {
+		return api.ErrStreamGeneralError.With(err) // damaged must not look like deleted [J-66]
 	}
 	if failed != nil {
 		return api.ErrNoMessageFound

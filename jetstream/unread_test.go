@@ -10,6 +10,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
+// failReads is a disk on which no message can be read, for lack of descriptors.
+func failReads(_ int, op vfs.Op, name string) error {
+	if (op == vfs.OpOpen || op == vfs.OpRead) && strings.HasSuffix(name, ".seg") {
+		return syscall.EMFILE
+	}
+	return nil
+}
+
 // The process has run out of file descriptors when messages are to be delivered, for the
 // first time or again. The pull waits, nothing is given up, and the consumer goes on by
 // itself when there are some again. [J-45]
@@ -26,12 +34,7 @@ func TestConsumerGoesOnWhenItCanRead(t *testing.T) {
 
 		faults := &vfs.Faults{FS: disk}
 		b = startBench(t, faults, nil)
-		faults.SetHook(func(_ int, op vfs.Op, name string) error {
-			if (op == vfs.OpOpen || op == vfs.OpRead) && strings.HasSuffix(name, ".seg") {
-				return syscall.EMFILE
-			}
-			return nil
-		})
+		faults.SetHook(failReads)
 		b.send(got[0].reply, "", "", []byte("-NAK"))
 		in := b.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "", []byte(`{"batch":2,"expires":60000000000}`))
 		<-time.After(5500 * time.Millisecond) // between two attempts: during one, only the second message could be read
@@ -43,6 +46,101 @@ func TestConsumerGoesOnWhenItCanRead(t *testing.T) {
 			if m, err := in.next(); err != nil || m.reply == "" || m.seq() != want {
 				t.Errorf("%+v, %v; want message %d", m, err, want)
 			}
+		}
+	})
+}
+
+// restartUnreadable restarts a server, so that its messages are no longer in memory, and has reads fail.
+func restartUnreadable(t *testing.T, b *bench, disk vfs.FS) (*bench, *vfs.Faults) {
+	t.Helper()
+	b.stop()
+	faults := &vfs.Faults{FS: disk}
+	b = startBench(t, faults, nil)
+	faults.SetHook(failReads)
+	return b, faults
+}
+
+// A message that cannot be read at the moment is not taken for one that is not there: a get does not say
+// so, and a publisher that expects none is refused. [J-66]
+func TestUnreadableMessageIsNotAbsent(t *testing.T) {
+	disk := vfs.NewMem()
+	b := startBench(t, disk, nil)
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s.*"}, "allow_direct": true}))
+	fill(t, b, "s.a")
+	b, _ = restartUnreadable(t, b, disk)
+	for _, request := range []string{`{"seq":1}`, `{"last_by_subj":"s.a"}`, `{"seq":1,"batch":5}`, `{"multi_last":["s.*"]}`} {
+		m, err := b.ask("$JS.API.DIRECT.GET.S", "", []byte(request)).next()
+		if err != nil || !strings.Contains(m.header, "500 message cannot be read at the moment") {
+			t.Errorf("%s is answered with %q, %v", request, m.header, err)
+		}
+	}
+	if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": 1}, nil); code(err) != 10051 {
+		t.Errorf("the API's get: %v", err)
+	}
+	if _, err := b.put("s.b", "", "Nats-Expected-Last-Subject-Sequence", "0", "Nats-Expected-Last-Subject-Sequence-Subject", "s.*"); code(err) != 10071 {
+		t.Errorf("a message that expects no other: %v", err)
+	}
+}
+
+// A counter whose value cannot be read refuses to count, and goes on from that value later.
+func TestUnreadableCounterDoesNotBeginAnew(t *testing.T) {
+	disk := vfs.NewMem()
+	b := startBench(t, disk, nil)
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"n"}, "allow_msg_counter": true}))
+	add := func() string {
+		m, err := b.ask("n", headerBlock("Nats-Incr", "+5"), nil).next()
+		must(t, err)
+		return m.payload
+	}
+	add()
+	b, faults := restartUnreadable(t, b, disk)
+	if answer := add(); !strings.Contains(answer, "cannot be read at the moment") {
+		t.Errorf("without its value it answers %s", answer)
+	}
+	faults.SetHook(nil)
+	if answer := add(); !strings.Contains(answer, `"val":"10"`) {
+		t.Errorf("afterwards it answers %s", answer)
+	}
+}
+
+// A schedule that cannot be read fires when it can, whichever read of a start fails, and if all do at its time.
+func TestUnreadableScheduleFiresLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		b := startBench(t, disk, nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s.*"}, "allow_msg_schedules": true}))
+		_, err := b.put("s.hourly", "", "Nats-Schedule", "@every 1h", "Nats-Schedule-Target", "s.made")
+		must(t, err)
+		b.stop()
+		hasFired := func(b *bench) bool {
+			return b.call("STREAM.MSG.GET.S", map[string]any{"last_by_subj": "s.made"}, nil) == nil
+		}
+
+		faults := &vfs.Faults{FS: disk.Clone()}
+		b = startBench(t, faults, nil)
+		synctest.Wait()
+		calls := faults.Calls()
+		faults.SetHook(failReads)
+		<-time.After(time.Hour + time.Minute)
+		faults.SetHook(nil)
+		if <-time.After(2 * time.Second); !hasFired(b) {
+			t.Error("it could not be read at its time, and does not fire afterwards")
+		}
+		b.stop()
+
+		for nth := range calls {
+			b, err := newBench(&vfs.Faults{FS: disk.Clone(), Hook: func(n int, op vfs.Op, name string) error {
+				if n != nth+1 {
+					return nil
+				}
+				return failReads(n, op, name)
+			}}, nil)
+			must(t, err)
+			<-time.After(3 * time.Second)
+			if _, offline := b.streamInfo("S"); offline == nil && !hasFired(b) {
+				t.Errorf("call %d of the start has failed, and it does not fire", nth+1)
+			}
+			b.stop()
 		}
 	})
 }

@@ -83,8 +83,8 @@ func (g *Get) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	if g.Stream.AwaitAgreed() != nil { // it may have been taken back
 		err = FindMessage(g.Stream.Messages, q, &rec)
 	}
-	if errors.Is(err, store.ErrLost) {
-		g.status(p, "500 "+store.ErrLost.Error())
+	if failure := store.ReadFailure(err); failure != nil {
+		g.status(p, "500 "+failure.Error())
 		return
 	}
 	if err != nil {
@@ -127,6 +127,9 @@ func (g *Get) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 			from = seq + 1
 			continue
 		}
+		if g.endUnreadable(p, err) {
+			return
+		}
 		if err != nil {
 			break
 		}
@@ -140,6 +143,16 @@ func (g *Get) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 		return
 	}
 	g.status(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d", s.Messages.NumPending(f, from), last))
+}
+
+// endUnreadable ends an answer of several messages with an error if one cannot be read at the moment,
+// and reports whether it has.
+func (g *Get) endUnreadable(p *core.Publisher, err error) bool {
+	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
+	if unreadable {
+		g.status(p, "500 "+store.ErrUnreadable.Error())
+	}
+	return unreadable
 }
 
 // sendLastOnes sends the last message of each subject.
@@ -190,8 +203,10 @@ func (g *Get) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint64, n 
 			break
 		}
 		sent++
-		if s.Messages.Load(seq, &rec) != nil {
-			continue // removed meanwhile
+		if err := s.Messages.Load(seq, &rec); g.endUnreadable(p, err) {
+			return
+		} else if err != nil {
+			continue // removed meanwhile, or damaged
 		}
 		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", len(seqs)-i-1, last))
 		last = seq

@@ -16,6 +16,8 @@ var (
 	ErrDeleted = errors.New("message was deleted")
 	// ErrLost: the message was stored and cannot be read back any more.
 	ErrLost = errors.New("message is damaged on disk")
+	// ErrUnreadable: the message may be there, and a later read may work. See ReadFailure.
+	ErrUnreadable = errors.New("message cannot be read at the moment")
 	// ErrAway is an ErrLost of one copy of a stream: another one that does not answer may
 	// have the message.
 	ErrAway = fmt.Errorf("%w, and other copies of it do not answer", ErrLost)
@@ -57,3 +59,15 @@ var (
 	// ErrConsumer: no such consumer.
 	ErrConsumer = errors.New("consumer not found")
 )
+
+// ReadFailure returns what a client is told of a read's error: ErrLost or ErrUnreadable. It returns nil
+// if the read has worked or has shown that there is no such message. [J-66]
+func ReadFailure(err error) error {
+	switch {
+	case err == nil, errors.Is(err, ErrNotFound), errors.Is(err, ErrDeleted):
+		return nil
+	case errors.Is(err, ErrLost):
+		return ErrLost
+	}
+	return ErrUnreadable
+}

@@ -192,10 +192,14 @@ func (s *Stream) lastFor(subj []byte) uint64 {
 	if !subject.HasWildcard(text) {
 		return s.Messages.SubjectState(text).Last
 	}
-	if s.Messages.LastFor(text, 0, &s.scratch) != nil {
-		return 0
+	if s.Messages.LastFor(text, 0, &s.scratch) == nil {
+		return s.scratch.Seq
 	}
-	return s.scratch.Seq
+	last := uint64(0)
+	for sub := range s.Messages.Subjects(store.NewFilter(text)) { // slower, but needs no message to be readable
+		last = max(last, sub.Last)
+	}
+	return last
 }
 
 var (

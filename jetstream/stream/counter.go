@@ -6,6 +6,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/headers"
 	"github.com/midge-nats/midge/jetstream/origin"
+	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -36,9 +37,12 @@ func (s *Stream) addIncrement(p *publication) *refusal {
 // every message of the counter carries forward. [ADR-49]
 func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *api.Error) {
 	s.appendAccepted()
-	if s.Messages.LastFor(subj, 0, &s.scratch) != nil {
+	switch missing := s.Messages.LastFor(subj, 0, &s.scratch); {
+	case store.ReadFailure(missing) != nil: // counting from 0 would confirm a wrong value
+		return nil, "", api.ErrStreamStoreFailed.With(store.ReadFailure(missing))
+	case missing != nil:
 		value = new(big.Int)
-	} else {
+	default:
 		sources = string(protocol.HeaderValue(s.scratch.Header, counterSources))
 	}
 	if s.staged != nil {

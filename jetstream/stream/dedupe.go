@@ -126,7 +126,7 @@ func (s *Stream) rewindIDs(last uint64) {
 	if s.last == before {
 		return
 	}
-	s.dedupe.Last, _ = s.lastID() // after an error the window may have it
+	s.dedupe.Last, _ = s.lastID()                // after an error the window may have it
 	if id := s.dedupe.FindID(s.last); id != "" { // the message itself may be gone
 		s.dedupe.Last = id
 	}

@@ -30,6 +30,7 @@ type leading struct {
 	lazy      clock.Timer    // commits changes that no reply waits for
 	flush     clock.Timer    // of an async stream
 	expiry    clock.Timer    // max_age and TTLs
+	replan    clock.Timer    // loads the schedules again if some could not be read
 
 	notes      []entry.Note // of this turn
 	effects    []effect     // to send when the turn is agreed on
@@ -73,6 +74,7 @@ func (s *Stream) lead() {
 	s.lazy.Fire = func(int64) { s.must = true }
 	s.flush.Fire = func(int64) { s.flushNow() }
 	s.expiry.Fire = func(int64) { s.expire() }
+	s.replan.Fire = func(int64) { s.appendAccepted(); s.replanned = true; s.rewindSchedules() }
 	state := s.Messages.State()
 	s.changed = false
 	s.last, s.lastAgreed = state.LastSeq, state.LastSeq

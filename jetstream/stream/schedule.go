@@ -226,7 +226,9 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		s.wakeSchedule(sc, sc.at) // the time of day was set back
 		return
 	}
-	if s.Messages.Load(sc.seq, &s.scratch) != nil {
+	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryUnreadable(&sc.timer, err) {
+		return
+	} else if err != nil {
 		s.forgetSchedule(sc.subject)
 		return
 	}
@@ -238,8 +240,12 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	if _, once := sc.when.(headers.Once); !once {
 		next = sc.when.Next(now)
 	}
-	if h.ScheduleSource != nil && s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch) == nil {
-		header, payload = bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
+	if h.ScheduleSource != nil {
+		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryUnreadable(&sc.timer, err) {
+			return
+		} else if err == nil {
+			header, payload = bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
+		}
 	}
 	p := publication{subject: bytes.Clone(h.ScheduleTarget), payload: payload}
 	p.header = headers.Scheduled(header, sc.subject, next, &h)
@@ -258,6 +264,16 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	}
 	s.accept(&p)
 	s.appendAccepted()
+}
+
+// retryUnreadable sets a timer to a second from now if a read has failed for the moment, and reports
+// whether it has.
+func (s *Stream) retryUnreadable(retry *clock.Timer, err error) bool {
+	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
+	if unreadable {
+		s.clock.Set(retry, s.clock.Now()+int64(time.Second))
+	}
+	return unreadable
 }
 
 // rewindSchedules reloads the schedules from the store after a commit was rolled back.
@@ -283,7 +299,9 @@ func (s *Stream) recoverSchedules() {
 	}
 	kept := s.Messages.Consumers()
 	for _, seq := range last {
-		if s.Messages.Load(seq, &s.scratch) != nil || len(s.scratch.Header) == 0 {
+		if err := s.Messages.Load(seq, &s.scratch); s.retryUnreadable(&s.replan, err) {
+			return // which next times are left over is not known yet
+		} else if err != nil || len(s.scratch.Header) == 0 {
 			continue
 		}
 		var h headers.Publish
