@@ -101,7 +101,7 @@ func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
 			if protocol.HeaderValue(m.Header, batchCommitHeader) != nil || r.have == 0 {
 				id = ""
 			}
-		}, func(seq uint64) { newest = max(newest, seq) })
+		}, func(seq uint64, _ int64) { newest = max(newest, seq) })
 		if newest > r.seq {
 			return r, "", err
 		}
@@ -110,7 +110,7 @@ func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
 }
 
 // scanBlock goes through all records of a block, dead or not.
-func (s *Stream) scanBlock(number uint64, message func(*store.Record), other func(seq uint64)) error {
+func (s *Stream) scanBlock(number uint64, message func(*store.Record), other func(seq uint64, time int64)) error {
 	raw, err := s.rawBlock(number)
 	if err != nil {
 		return err
@@ -118,8 +118,8 @@ func (s *Stream) scanBlock(number uint64, message func(*store.Record), other fun
 	plain, _ := plainBlock(raw)
 	v := visitor{
 		message:   func(m *store.Record) error { message(m); return nil },
-		tombstone: func(seq uint64, _ int64) { other(seq) },
-		skipped:   func(seq uint64, _ int64) { other(seq) },
+		tombstone: other,
+		skipped:   other,
 		damage:    func(int, int) {},
 	}
 	return v.visit(s.Name, number, plain)

@@ -294,17 +294,11 @@ func (s *Stream) findEnds() ([]store.Record, error) {
 	if s.index != nil {
 		seen(s.index.last, s.index.lastTime)
 	}
-	v := visitor{message: func(m *store.Record) error { newest = *m; return nil }, tombstone: seen, skipped: seen, damage: func(int, int) {}}
 	for i := len(s.blocks) - 1; i >= 0 && newest.Seq == 0; i-- {
 		if old := s.blockIndex(s.blocks[i]); old != nil {
 			seen(old.last, old.lastTime)
 		}
-		raw, err := s.rawBlock(s.blocks[i])
-		if err != nil {
-			return nil, err
-		}
-		plain, _ := plainBlock(raw)
-		if err := v.visit(s.Name, s.blocks[i], plain); err != nil {
+		if err := s.scanBlock(s.blocks[i], func(m *store.Record) { newest = *m }, seen); err != nil {
 			return nil, err
 		}
 	}
