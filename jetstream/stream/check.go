@@ -192,8 +192,11 @@ func (s *Stream) lastFor(subj []byte) uint64 {
 	if !subject.HasWildcard(text) {
 		return s.Messages.SubjectState(text).Last
 	}
-	if s.Messages.LastFor(text, 0, &s.scratch) == nil {
+	switch err := s.Messages.LastFor(text, 0, &s.scratch); {
+	case err == nil:
 		return s.scratch.Seq
+	case store.ReadFailure(err) == nil:
+		return 0
 	}
 	last := uint64(0)
 	for sub := range s.Messages.Subjects(store.NewFilter(text)) { // slower, but needs no message to be readable
