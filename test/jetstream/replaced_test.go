@@ -199,6 +199,21 @@ func (c *replacedCluster) consume(js jetstream.JetStream, name string, count, re
 	})
 }
 
+// askFloor waits until a consumer has a leader that knows of its work, and returns how many messages it has done.
+func (c *replacedCluster) askFloor(js jetstream.JetStream, name string) (done uint64) {
+	c.t.Helper()
+	harness.Within(c.t, time.Minute, name+" has a leader", func() bool {
+		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
+		defer cancel()
+		if x, err := js.Consumer(ctx, "ORDERS", name); err == nil && x.CachedInfo().Cluster != nil && x.CachedInfo().Cluster.Leader != "" {
+			done = x.CachedInfo().AckFloor.Stream
+		}
+		return done > 0
+	})
+	c.t.Logf("consumer %s has done %d messages", name, done)
+	return done
+}
+
 // hasDone checks how many messages a consumer has done.
 func (c *replacedCluster) hasDone(js jetstream.JetStream, name string, count uint64) {
 	c.t.Helper()
@@ -230,6 +245,7 @@ func TestReplacedCluster(t *testing.T) {
 			err := js.DeleteStream(wait, "GONE")
 			return err == nil || errors.Is(err, jetstream.ErrStreamNotFound)
 		})
+		done := c.askFloor(js, "PACK") // 2.9 can lose the last acknowledgements with its leader
 		l.grows(t, 100)
 		c.kill(1)
 		c.kill(2)
@@ -244,7 +260,9 @@ func TestReplacedCluster(t *testing.T) {
 		js = c.client()
 		c.whole(js, "ORDERS")
 		l.check(t, js, "ORDERS")
-		c.hasDone(js, "PACK", 50)
+		if got := c.askFloor(js, "PACK"); got < done || got > 50 {
+			t.Errorf("the consumer has done %d messages of 50, and the old cluster knew of %d", got, done)
+		}
 		if _, err := js.Stream(ctx, "GONE"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			t.Errorf("the stream that was deleted: %v", err)
 		}
