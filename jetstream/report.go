@@ -77,7 +77,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 			o.Limit = 1024
 		}
 		from := min(max(o.Offset, 0), len(tenants))
-		tenants = tenants[from:min(from+o.Limit, len(tenants))]
+		tenants = tenants[from : from+min(o.Limit, len(tenants)-from)] // from+o.Limit may overflow
 	}
 	for _, t := range tenants {
 		p.Details = append(p.Details, t.detail(o))

@@ -78,7 +78,7 @@ func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 		z.AvgFanout = fanout / float64(accounts)
 	}
 	from := min(o.Offset, len(list))
-	z.Subs = list[from:min(from+o.Limit, len(list))]
+	z.Subs = list[from : from+min(o.Limit, len(list)-from)] // from+o.Limit may overflow
 	z.Total = len(list)
 	return z, nil
 }

@@ -27,7 +27,7 @@ const (
 func (p *Paged) Cut(total, offset, limit int) (from, to int) {
 	from = min(max(offset, 0), total)
 	*p = Paged{Total: total, Offset: from, Limit: limit}
-	return from, min(from+limit, total)
+	return from, from + min(limit, total-from)
 }
 
 // StreamState is the state object. [jetstream-api.md 6.1]
