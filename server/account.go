@@ -25,7 +25,7 @@ func (s *Server) LookupAccount(name string) (*Account, error) {
 	found := &Account{Name: name}
 	switch {
 	case hasOperators(opts):
-		if s.operators.manager.Store == nil || s.operators.manager.UseAccount(name) != nil {
+		if !s.operators.manager.IsOpen() || s.operators.manager.UseAccount(name) != nil {
 			return nil, errNoAccount
 		}
 	case name == core.GlobalAccount || !opts.NoSystemAccount && name == opts.SystemAccount:

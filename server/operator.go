@@ -135,12 +135,16 @@ func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
 	})}
 }
 
-// startOperators opens the resolver and loads the system account.
-func (s *Server) startOperators(opts *Options) error {
+// startOperators opens the resolver and loads the system account. The manager sees the resolver
+// only once it has the preloaded tokens.
+func (s *Server) startOperators() error {
 	o := s.operators
 	if o == nil {
 		return nil
 	}
+	s.reloadMu.Lock() // a reload is either part of these options, or finds the resolver open
+	defer s.reloadMu.Unlock()
+	opts := s.getOpts()
 	for _, line := range o.trust.Describe() {
 		s.log.Noticef("%s", line)
 	}
@@ -151,22 +155,25 @@ func (s *Server) startOperators(opts *Options) error {
 	if err != nil {
 		return err
 	}
-	o.manager.Store = store
-	if own, ok := opts.AccountResolver.(*DirAccResolver); ok {
-		own.setUpdate(o.manager.UpdateAccount)
-	}
 	if err := s.preload(opts.Resolver, store); err != nil {
 		return err
 	}
-	if s.system == nil {
-		return nil
+	source := operator.Source{Store: store}
+	if s.system != nil {
+		o.service = operator.NewService(operator.ServiceConfig{
+			Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, Every: opts.Resolver.Interval,
+			Forgets: opts.Resolver.Type == "memory",
+		})
+		if dir != nil {
+			source.Remote = o.service.RequestToken
+		}
 	}
-	service := operator.NewService(operator.ServiceConfig{
-		Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, Every: opts.Resolver.Interval,
-		Forgets: opts.Resolver.Type == "memory",
-	})
-	if dir != nil {
-		o.manager.Remote = service.RequestToken
+	o.manager.Open(source)
+	if own, ok := opts.AccountResolver.(*DirAccResolver); ok {
+		own.setUpdate(o.manager.UpdateAccount)
+	}
+	if o.service == nil {
+		return nil
 	}
 	if err := o.manager.UseAccount(opts.SystemAccount); err != nil {
 		if dir == nil {
@@ -174,15 +181,20 @@ func (s *Server) startOperators(opts *Options) error {
 		}
 		s.log.Warnf("System account [%s] is not known yet: %v", opts.SystemAccount, err)
 	}
-	o.service = service
-	if e := s.jetstream.Load(); e != nil && !s.isStandby() {
-		s.broker.Go("accounts with streams", func() {
-			for _, name := range e.Stored() {
-				s.useAccount(name)
-			}
-		})
+	return o.service.Start()
+}
+
+// useStoredAccounts loads, in the background, the accounts that have streams on this server's disk.
+func (s *Server) useStoredAccounts() {
+	e := s.jetstream.Load()
+	if s.operators == nil || e == nil || s.isStandby() {
+		return
 	}
-	return service.Start()
+	s.broker.Go("accounts with streams", func() {
+		for _, name := range e.Stored() {
+			s.useAccount(name)
+		}
+	})
 }
 
 // useAccount loads an account that has streams here: its clients may be connected to
@@ -270,12 +282,12 @@ func (s *Server) reloadOperators(next *Options) {
 		return
 	}
 	o.manager.SetPinned(next.PinnedAccounts)
-	if next.Resolver.Type != "memory" {
+	if next.Resolver.Type != "memory" || !o.manager.IsOpen() { // startOperators will preload these tokens
 		return
 	}
 	s.dropAccounts(next)
 	for id, token := range next.Resolver.Preload {
-		if old, err := o.manager.Store.Load(id); err == nil && old == token {
+		if old, err := o.manager.StoredToken(id); err == nil && old == token {
 			continue
 		}
 		if err := o.manager.UpdateAccount(id, token); err != nil {

@@ -190,13 +190,14 @@ func (s *Server) start() error {
 	if err := s.startExport(opts); err != nil {
 		return err
 	}
+	if err := s.startOperators(); err != nil { // before streams, which load their accounts
+		return err
+	}
 	wait, err := s.recallStreams(opts)
 	if err != nil {
 		return err
 	}
-	if err := s.startOperators(opts); err != nil {
-		return err
-	}
+	s.useStoredAccounts()
 	if err := s.startWeb(opts); err != nil {
 		return err
 	}

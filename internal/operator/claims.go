@@ -32,7 +32,7 @@ func (s *Service) handleLookup(p *core.Publisher, r *claimsRequest) {
 	if !nkeys.IsValidPublicAccountKey(r.account) {
 		return
 	}
-	token, err := s.manager.Store.Load(r.account)
+	token, err := s.manager.StoredToken(r.account)
 	if err != nil {
 		token = ""
 	}

@@ -216,7 +216,7 @@ func (m *Manager) UpdateAccount(id, token string) error {
 	if err != nil {
 		return err
 	}
-	if err := m.Store.Save(id, token); err != nil {
+	if err := m.saveToken(id, token); err != nil {
 		return err
 	}
 	m.applyToken(id, parsed{token, claims})

@@ -16,21 +16,10 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// Store keeps accounts' tokens. It returns resolver.ErrUnknown for an account without one.
-type Store interface {
-	Load(id string) (token string, err error)
-	Save(id, token string) error
-}
-
-// Config is what a manager needs to know. Store and Remote may be set later, but
-// before the first connection.
+// Config is what a manager needs to know.
 type Config struct {
 	Broker *core.Broker
 	Trust  *Trust
-	Store  Store
-	// Remote asks other servers for a token, ErrUnknown when none answers in
-	// time; nil where there are none to ask. It ends with the context.
-	Remote func(ctx context.Context, id string) (string, error)
 	// Timeout bounds fetching an account and all accounts that it imports from.
 	Timeout time.Duration
 	// Services returns the service imports that every account has, before its own.
@@ -53,6 +42,7 @@ type Config struct {
 type Manager struct {
 	Config
 
+	source   atomic.Pointer[Source] // nil until Open
 	fetches  singleflight.Group
 	context  context.Context // ends with Stop
 	cancel   context.CancelFunc
@@ -67,7 +57,7 @@ type Manager struct {
 // DefaultTimeout bounds fetching an account. [accounts.md 10]
 const DefaultTimeout = 1900 * time.Millisecond
 
-// New makes a manager without accounts.
+// New makes a manager without accounts. It finds none until Open is called.
 func New(c Config) *Manager {
 	if c.Timeout <= 0 {
 		c.Timeout = DefaultTimeout
@@ -211,18 +201,22 @@ var errTimeout = errors.New("fetching jwt timed out")
 
 // findToken returns a token from the store, or else from other servers.
 func (m *Manager) findToken(ctx context.Context, id string) (string, error) {
-	token, err := m.Store.Load(id)
-	if err == nil || !errors.Is(err, resolver.ErrUnknown) || m.Remote == nil {
+	s := m.source.Load()
+	if s == nil {
+		return "", ErrNotOpen
+	}
+	token, err := s.Store.Load(id)
+	if err == nil || !errors.Is(err, resolver.ErrUnknown) || s.Remote == nil {
 		return token, err
 	}
-	if token, err = m.Remote(ctx, id); err != nil {
+	if token, err = s.Remote(ctx, id); err != nil {
 		return "", errTimeout
 	}
 	// Only a valid token is stored, since the next start reads it.
 	if _, err := m.Trust.parseAccount(id, token); err != nil {
 		return "", err
 	}
-	if err := m.Store.Save(id, token); err != nil {
+	if err := s.Store.Save(id, token); err != nil {
 		m.Broker.Log().Errorf("Save account [%s]: %v", id, err)
 	}
 	return token, nil

@@ -1,0 +1,101 @@
+package operator_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// streamCluster is three servers with JetStream and full resolvers.
+type streamCluster struct {
+	t              *testing.T
+	realm          *realm
+	preload        []string // pairs of key and token
+	servers        [3]harness.Server
+	stores, tokens [3]string
+}
+
+// startStreamCluster starts a cluster in which the accounts may store without limits.
+func startStreamCluster(t *testing.T, r *realm, accounts ...key) *streamCluster {
+	t.Helper()
+	c := &streamCluster{t: t, realm: r}
+	for _, acc := range accounts {
+		c.preload = append(c.preload, acc.public, r.account(t, acc, "APP", func(c *jwt.AccountClaims) {
+			c.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: -1, DiskStorage: -1, Streams: -1, Consumer: -1}
+		}))
+	}
+	for i := range c.servers {
+		c.stores[i], c.tokens[i] = t.TempDir(), t.TempDir()
+		c.start(i)
+	}
+	for i := range c.servers {
+		c.awaitHealthy(i)
+	}
+	return c
+}
+
+func (c *streamCluster) start(i int) {
+	c.t.Helper()
+	var routes []string
+	for j, srv := range c.servers {
+		if srv != nil && j != i {
+			routes = append(routes, `"nats://`+srv.ClusterAddr()+`"`)
+		}
+	}
+	resolver := fmt.Sprintf("{ type: full, dir: %q, allow_delete: true }", c.tokens[i])
+	c.servers[i] = harness.StartEmbedded(c.t, c.realm.config(c.t, resolver, c.preload...)+fmt.Sprintf(`
+		server_name: N%d
+		jetstream { store_dir: %q, cluster_size: 3 }
+		cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }
+	`, i, c.stores[i], strings.Join(routes, ",")))
+}
+
+func (c *streamCluster) awaitHealthy(i int) {
+	c.t.Helper()
+	harness.Within(c.t, 30*time.Second, fmt.Sprintf("N%d is healthy", i), func() bool {
+		code, _ := harness.Get(c.t, c.servers[i], "/healthz")
+		return code == http.StatusOK
+	})
+}
+
+// addStream creates a stream with three replicas through the first server, and waits for all of them.
+func (c *streamCluster) addStream(acc key, name string) nats.JetStreamContext {
+	c.t.Helper()
+	as, _ := user(c.t, acc, nil)
+	js, err := harness.Connect(c.t, c.servers[0], as).JetStream()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	harness.Within(c.t, 30*time.Second, name+" has three replicas", func() bool {
+		info, err := js.AddStream(&nats.StreamConfig{Name: name, Replicas: 3})
+		return err == nil && len(info.Cluster.Replicas) == 2 && info.Cluster.Replicas[0].Current && info.Cluster.Replicas[1].Current
+	})
+	return js
+}
+
+// A server that has a replica opens it at its start, and needs the account's token for that before
+// any client has connected.
+func TestRestartWithAReplicatedStream(t *testing.T) {
+	r := newRealm(t)
+	c := startStreamCluster(t, r, r.app)
+	if _, err := c.addStream(r.app, "ORDERS").Publish("ORDERS", []byte("one")); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		c.servers[2].Stop(t)
+		c.start(2)
+		c.awaitHealthy(2)
+		harness.Until(t, "the replica has the message", func() bool {
+			var page struct{ Messages int }
+			harness.GetJSON(t, c.servers[2], "/jsz", &page)
+			return page.Messages == 1
+		})
+	}
+}
