@@ -231,7 +231,7 @@ func init() {
 		"memory_max_stream_bytes": size(func(l *L) *int64 { return &l.MemoryMaxStreamBytes }),
 		"store_max_stream_bytes":  size(func(l *L) *int64 { return &l.StoreMaxStreamBytes }),
 		"max_ack_pending":         number(func(l *L) *int { return &l.MaxAckPending }),
-		"cluster_traffic":         text(func(l *L) *string { return &l.ClusterTraffic }),
+		"cluster_traffic":         withoutEffect(text(func(l *L) *string { return &l.ClusterTraffic }), "replication always uses the system account"),
 	}
 	jsLimitFields.alias("max_memory", "max_mem", "mem", "memory")
 	jsLimitFields.alias("max_store", "max_file", "max_disk", "store", "disk")

@@ -27,7 +27,7 @@ func init() {
 		"key": func(d *decoder, j *J, f *field) {
 			if v, ok := typed[string](d, f); ok {
 				if j.JetStreamKey = v; v == "" { // for example from an unset variable
-					d.unused(f, "it is empty, so streams are stored unencrypted")
+					d.fail(f.Pos, "%q is empty: streams would be stored unencrypted; set a key, or remove the option", f.Key)
 				}
 			}
 		},
@@ -35,15 +35,16 @@ func init() {
 		"cipher":       decodeCipher,
 		"limits":       section(&jetStreamLimits, func(j *J) *JSLimitOpts { return &j.JetStreamLimits }, unknownTop),
 		"cluster_size": number(func(j *J) *int { return &j.JetStreamClusterSize }),
-		"tpm":          ignored[J](whyLater),
+		"tpm":          refused[J](remedyTPM),
 
+		"extension_hint":      decodeExtensionHint,
 		"request_queue_limit": number(func(j *J) *int64 { return &j.JetStreamRequestQueueLimit }),
 		"info_queue_limit":    number(func(j *J) *int64 { return &j.JetStreamInfoQueueLimit }),
 		"max_buffered_msgs":   number(func(j *J) *int { return &j.StreamMaxBufferedMsgs }),
 		"max_buffered_size":   size(func(j *J) *int64 { return &j.StreamMaxBufferedSize }),
 	}
 	for _, name := range []string{
-		"extension_hint", "no_extend", "will_extend", "max_outstanding_catchup", "meta_compact", "meta_compact_size",
+		"no_extend", "will_extend", "max_outstanding_catchup", "meta_compact", "meta_compact_size",
 		"meta_compact_sync", "max_concurrent_io",
 	} {
 		jetStreamFields[name] = ignored[J](whyInternal)

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"crypto/tls"
 	"net/url"
 	"strings"
@@ -85,6 +86,7 @@ func init() {
 		"authorization": func(d *decoder, c *C, f *field) {
 			if a := d.linkAuthorization(f, "Cluster"); a != nil {
 				c.Username, c.Password, c.AuthTimeout = a.user, a.password, a.timeout
+				c.Permissions = cmp.Or(c.Permissions, a.defaults) // the deprecated place
 			}
 		},
 		"permissions":     func(d *decoder, c *C, f *field) { c.Permissions = d.permissions(f) },
@@ -117,6 +119,9 @@ func initGateways() {
 		"authorization": func(d *decoder, g *G, f *field) {
 			if a := d.linkAuthorization(f, "Gateway"); a != nil {
 				g.Username, g.Password, g.AuthTimeout = a.user, a.password, a.timeout
+				if a.defaults != nil {
+					d.fail(f.Pos, `"permissions" is not supported for gateways: restrict the users or accounts instead`)
+				}
 			}
 		},
 		"tls":             tlsSection(func(g *G) tlsParts { return tlsParts{&g.TLSConfig, &g.TLSTimeout, &g.TLSBlock} }, &linkTLSFields),
@@ -193,7 +198,7 @@ func initLeafs() {
 		"isolate":                   flag(func(r *R) *bool { return &r.Isolate }),
 		"request_isolation":         flag(func(r *R) *bool { return &r.RequestIsolation }),
 		"ignore_discovered_servers": flag(func(r *R) *bool { return &r.IgnoreDiscovered }),
-		"jetstream_cluster_migrate": ignored[R](whyLater),
+		"jetstream_cluster_migrate": refused[R](remedyMigrate),
 		"ws_compression":            flag(func(r *R) *bool { return &r.WSCompression }),
 		"ws_no_masking":             flag(func(r *R) *bool { return &r.WSNoMasking }),
 		"proxy": section(&proxyFields, func(r *R) *ProxyOpts {

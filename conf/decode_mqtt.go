@@ -48,8 +48,3 @@ func decodeMaxInflight(d *decoder, m *MQTTOpts, f *field) {
 		m.MaxAckPending = uint16(v)
 	}
 }
-
-func decodeMQTT(d *decoder, o *Options, f *field) {
-	section(&mqttBlock, func(o *Options) *MQTTOpts { return &o.MQTT }, unknownTop)(d, o, f)
-	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: `"mqtt" is not used: midge does not speak MQTT`})
-}

@@ -52,13 +52,13 @@ func init() {
 		"pinned_certs":      decodePinned,
 
 		"connection_rate_limit":        number(func(t *T) *int64 { return &t.RateLimit }),
-		"allow_insecure_cipher_suites": ignored[T](whyInternal),
+		"allow_insecure_cipher_suites": ignored[T]("insecure suites in cipher_suites are always refused"),
 		"ocsp_peer":                    ignored[T](whyLater),
-		"cert_store":                   ignored[T](whyPlatform),
-		"cert_match":                   ignored[T](whyPlatform),
-		"cert_match_by":                ignored[T](whyPlatform),
-		"ca_certs_match":               ignored[T](whyPlatform),
-		"cert_match_skip_invalid":      ignored[T](whyPlatform),
+		"cert_store":                   refused[T](remedyCertStore),
+		"cert_match":                   refused[T](remedyCertStore),
+		"cert_match_by":                refused[T](remedyCertStore),
+		"ca_certs_match":               refused[T](remedyCertStore),
+		"cert_match_skip_invalid":      refused[T](remedyCertStore),
 
 		"verify_cert_and_check_known_urls": func(d *decoder, _ *T, f *field) {
 			d.fail(f.Pos, "verify_cert_and_check_known_urls not supported in this context")

@@ -9,7 +9,6 @@ import (
 
 // The reasons for options that are accepted and not used.
 const (
-	whyPlatform = "it is for another system"
 	whyInternal = "it tunes something that midge does not have"
 	whyLater    = "this version of midge does not have it"
 )
@@ -27,7 +26,7 @@ func init() { //nolint:funlen // a table
 		"server_name":      func(d *decoder, o *O, f *field) { d.name(f, &o.ServerName, "server name") },
 		"server_tags":      func(d *decoder, o *O, f *field) { o.Tags = d.tags(f) },
 		"server_metadata":  func(d *decoder, o *O, f *field) { o.Metadata = d.metadata(f) },
-		"feature_flags":    func(d *decoder, o *O, f *field) { o.FeatureFlags = d.flags(f) },
+		"feature_flags":    decodeFeatureFlags,
 
 		"debug":         flag(func(o *O) *bool { return &o.Debug }),
 		"trace":         decodeTrace,
@@ -94,7 +93,7 @@ func init() { //nolint:funlen // a table
 		"no_header_support":       flag(func(o *O) *bool { return &o.NoHeaderSupport }),
 		"disable_sublist_cache":   withoutEffect(flag(func(o *O) *bool { return &o.NoSublistCache }), whyInternal),
 		"no_fast_producer_stall":  flag(func(o *O) *bool { return &o.NoFastProducerStall }),
-		"proxy_protocol":          ignored[O](whyLater),
+		"proxy_protocol":          decodeProxyProtocol,
 		"proxies":                 decodeProxies,
 		"store_dir":               decodeStoreDir,
 		"default_js_domain":       func(d *decoder, o *O, f *field) { o.JsAccDefaultDomain = d.metadata(f) },
@@ -107,7 +106,7 @@ func init() { //nolint:funlen // a table
 		"leafnodes": section(&leafBlock, func(o *O) *LeafNodeOpts { return &o.LeafNode }, unknownTop),
 		"jetstream": decodeJetStream,
 		"websocket": section(&websocketBlock, func(o *O) *WebsocketOpts { return &o.Websocket }, unknownTop),
-		"mqtt":      decodeMQTT,
+		"mqtt":      section(&mqttBlock, func(o *O) *MQTTOpts { return &o.MQTT }, unknownTop),
 	}
 	for name, others := range map[string][]string{
 		"host": {"net"}, "logfile": {"log_file"}, "logfile_size_limit": {"log_size_limit"}, "logfile_max_num": {"log_max_num"},

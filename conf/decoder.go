@@ -293,21 +293,3 @@ func section[T, S any](b *block[S], target func(*T) *S, unknown unknownFormat) d
 		decodeBlock(d, *b, target(to), t, unknown)
 	}
 }
-
-// ignored makes the decoder of an option that midge does not support: it adds a note. [C-9]
-func ignored[T any](why string) decodeField[T] {
-	return func(d *decoder, _ *T, f *field) { d.unused(f, why) }
-}
-
-// withoutEffect adds a note to a decoder that the option has no effect.
-func withoutEffect[T any](decode decodeField[T], why string) decodeField[T] {
-	return func(d *decoder, to *T, f *field) {
-		decode(d, to, f)
-		d.unused(f, why)
-	}
-}
-
-// unused adds a note that an option has no effect.
-func (d *decoder) unused(f *field, why string) {
-	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf("%q is not used: %s", f.Key, why)})
-}

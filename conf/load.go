@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/midge-nats/midge/internal/conflang"
 )
@@ -45,12 +46,11 @@ func decodeOver(o *Options, t *tree, name string) (*Options, *Report, error) {
 	}
 	decodeBlock(d, topLevel, d.o, t, unknownTop)
 	d.finish()
-	if r := d.o.Resolver; r != nil && !d.o.hasOperators() {
-		d.report.Notes = append(d.report.Notes, Problem{Text: "the resolver is not used: accounts come from it only where an operator is trusted"})
-	}
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}
 	}
-	d.o.Notes = d.report.Notes
+	o.Notes, o.places = slices.Clone(d.report.Notes), places{}
+	o.places.add("", t, placesDepth)
+	d.report.Notes = append(d.report.Notes, o.Unused()...)
 	return d.o, d.report, nil
 }

@@ -102,7 +102,7 @@ func FuzzParse(f *testing.F) {
 func TestUnusedOptionsAreNoted(t *testing.T) {
 	for text, want := range map[string]int{
 		"disable_sublist_cache: true": 1, "write_timeout: retry": 0, "cluster { port: -1, write_timeout: retry }": 0, "cluster { port: -1, write_timeout: close }": 1,
-		`jetstream { unique_tag: "az:" }`: 0, "jetstream { meta_compact: 5 }": 1, `jetstream { key: "" }`: 1, "jetstream { key: k }": 0, "ocsp: true": 1, "proxy_protocol: true": 1, "max_payload: 5": 0, "resolver: MEMORY": 1,
+		`jetstream { unique_tag: "az:" }`: 0, "jetstream { meta_compact: 5 }": 1, "jetstream { key: k }": 0, "max_payload: 5": 0, "resolver: MEMORY": 1,
 	} {
 		_, r, err := Parse(text, "t.conf")
 		if err != nil {

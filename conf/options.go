@@ -3,6 +3,7 @@ package conf
 import (
 	"crypto/tls"
 	"net"
+	"net/netip"
 	"net/url"
 	"time"
 
@@ -17,7 +18,8 @@ type Options struct {
 	ConfigFile  string    // the file that was loaded, for reloads
 	CheckConfig bool      // only check the file
 	Digest      string    // of the file; empty without one
-	Notes       []Problem // options in the file that are not used
+	Notes       []Problem // tuning options in the file that have no effect; see also Unused
+	places      places    // of the options in the file
 	base        *Options  // what a program had set before the file was read, nil for nothing
 	shown       []string  // ids of the TrustedOperators that come from the file
 	// Override applies flags and environment over the file again, at each reload; nil
@@ -54,13 +56,18 @@ type Options struct {
 	ConnectErrorReports   int
 	ReconnectErrorReports int
 
+	// ProxyProtocol lets clients begin with a PROXY protocol header, whose source address is
+	// then theirs. If ProxyProtocolTrusted is not empty, only its networks may send one. [V-20] [V-21]
+	ProxyProtocol        bool
+	ProxyProtocolTrusted []netip.Prefix
+
 	// Accounts and users.
 	Username           string
 	Password           string
 	Authorization      string   // token
 	AuthTimeout        float64  // seconds
 	AuthorizationBlock bool     // the file has one: clients need credentials
-	ProxyRequired      bool     // of Username and Authorization
+	ProxyRequired      bool     // of all configured users and the token
 	TrustedProxies     []string // public keys of proxies, which sign for their clients
 	Users              []*User
 	Nkeys              []*NkeyUser

@@ -57,6 +57,6 @@ func (e *Errors) Error() string {
 // Report is what loading found besides the options.
 type Report struct {
 	Warnings []Problem // for which a check fails and a server starts [C-6]
-	Notes    []Problem // options that are accepted but not used [C-9]
+	Notes    []Problem // options that are accepted but not used: Options.Notes, then Options.Unused [C-9]
 	Digest   string
 }

@@ -17,6 +17,7 @@ func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
 		o.checkCluster, o.checkGateway, o.checkLeafs, o.checkStreams, o.checkWebsocket, o.checkMQTT, o.checkOTLP,
+		o.checkEffective,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -38,7 +38,7 @@ func (s *Server) compileAccounts(opts *Options) (*setup, error) {
 	}
 	st := &setup{rules: &auth.Rules{
 		Users: make(map[string]*auth.User), NKeys: make(map[string]*auth.User),
-		Token: opts.Authorization, Global: s.broker.Account(core.GlobalAccount),
+		Token: opts.Authorization, TokenProxyRequired: opts.ProxyRequired, Global: s.broker.Account(core.GlobalAccount),
 		MapTLS: opts.TLSMap,
 	}}
 	global := accountSetup{account: st.rules.Global, limits: core.Unlimited}
@@ -103,22 +103,23 @@ func compileMappings(rules []subject.Mapping, list []*conf.Mapping, cluster stri
 // buildUsers compiles who may connect.
 func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 	for _, u := range opts.Users {
-		p, err := compilePermissions(u.Permissions)
+		p, err := compilePermissions(cmp.Or(u.Permissions, defaultPermissions(opts, u.Account)))
 		if err != nil {
 			return fmt.Errorf("user %q: %w", u.Username, err)
 		}
 		r.Users[u.Username] = &auth.User{
 			Name: u.Username, Password: u.Password, Account: s.accountOf(u.Account), Permissions: p,
-			ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
+			ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired || opts.ProxyRequired,
 		}
 	}
 	for _, u := range opts.Nkeys {
-		p, err := compilePermissions(u.Permissions)
+		p, err := compilePermissions(cmp.Or(u.Permissions, defaultPermissions(opts, u.Account)))
 		if err != nil {
 			return fmt.Errorf("nkey %q: %w", u.Nkey, err)
 		}
 		r.NKeys[u.Nkey] = &auth.User{
-			Name: u.Nkey, Account: s.accountOf(u.Account), Permissions: p, ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
+			Name: u.Nkey, Account: s.accountOf(u.Account), Permissions: p, ConnectionTypes: u.AllowedConnectionTypes,
+			ProxyRequired: u.ProxyRequired || opts.ProxyRequired,
 		}
 	}
 	if opts.Username != "" {
@@ -131,6 +132,14 @@ func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 		}
 	}
 	return nil
+}
+
+// defaultPermissions returns the permissions of an account's users that have none of their own.
+func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
+	if a == nil {
+		return opts.DefaultPermissions
+	}
+	return a.DefaultPermissions
 }
 
 // onlySystemUsers reports whether all users belong to the system account: then

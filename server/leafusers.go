@@ -37,17 +37,23 @@ func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
 	l := &opts.LeafNode
 	account := func(name string) *core.Account { return s.broker.Account(cmp.Or(name, core.GlobalAccount)) }
 	single := &auth.User{Name: cmp.Or(l.Username, l.Nkey), Password: l.Password, Account: account(l.Account), ProxyRequired: l.ProxyRequired}
-	own := &auth.Rules{Global: single.Account}
+	own := &auth.Rules{Global: single.Account, MapTLS: l.TLSBlock != nil && l.TLSBlock.Map}
 	switch {
 	case l.Username != "":
 		own.Single = single
 	case l.Nkey != "":
 		own.NKeys = map[string]*auth.User{l.Nkey: single}
 	case len(l.Users) > 0:
-		own.MapTLS = l.TLSBlock != nil && l.TLSBlock.Map
 		own.Users = make(map[string]*auth.User, len(l.Users))
 		for _, u := range l.Users {
-			own.Users[u.Username] = &auth.User{Name: u.Username, Password: u.Password, Account: account(u.AccountName), ProxyRequired: u.ProxyRequired}
+			name := u.AccountName
+			if name == "" && u.Account != nil { // as programs set it
+				name = u.Account.Name
+			}
+			own.Users[u.Username] = &auth.User{
+				Name: u.Username, Password: u.Password, Account: account(name),
+				ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired || l.ProxyRequired,
+			}
 		}
 	case clients.Required() || hasOperators(opts):
 		return nil

@@ -143,11 +143,19 @@ func (s *Server) logStart(opts *Options) {
 	if hasPlainPassword(opts) {
 		s.log.Warnf("Plaintext passwords detected, use nkeys or bcrypt")
 	}
-	for _, n := range opts.Notes {
-		s.log.Warnf("%s", n)
-	}
+	s.logUnused(opts)
 	if opts.ConfigFile != "" {
 		s.log.Noticef("Using configuration file: %s (%s)", opts.ConfigFile, s.configDigest())
+	}
+}
+
+// logUnused logs the options that take no effect. [C-9]
+func (s *Server) logUnused(opts *Options) {
+	for _, n := range opts.Notes {
+		s.log.Noticef("%s", n)
+	}
+	for _, w := range opts.Unused() {
+		s.log.Warnf("%s", w)
 	}
 }
 

@@ -65,9 +65,6 @@ func (w *web) apply(opts *Options) error {
 		// No more than this may be pending for a connection either.
 		MaxMessage: opts.MaxPending,
 	}
-	if o.NoTLS {
-		r.TLS = nil
-	}
 	for name, value := range o.Headers {
 		r.Headers.Set(name, value)
 	}
@@ -100,6 +97,9 @@ func webRules(opts *Options, rules *auth.Rules) *auth.Rules {
 		own.Token, own.Single = "", &auth.User{Name: o.Username, Password: o.Password, Account: rules.Global}
 	case o.Token != "":
 		own.Token, own.Single = o.Token, nil
+	}
+	if o.Username != "" || o.Token != "" {
+		own.Open = false
 	}
 	if o.NoAuthUser != "" {
 		if own.Default = own.Users[o.NoAuthUser]; own.Default == nil {
@@ -166,7 +166,7 @@ func (s *Server) startWeb(opts *Options) error {
 	s.mu.Unlock()
 	port, _ := addrPort(l)
 	s.log.Noticef("Listening for websocket clients on %s://%s", webScheme(opts), netx.Join(o.Host, port))
-	if o.NoTLS || o.TLSConfig == nil {
+	if o.TLSConfig == nil {
 		s.log.Warnf("Websocket not configured with TLS. DO NOT USE IN PRODUCTION!")
 	}
 	s.goroutines.Go("accept websocket", func() { s.acceptLoop(l, s.serveWeb) })
@@ -174,7 +174,7 @@ func (s *Server) startWeb(opts *Options) error {
 }
 
 func webScheme(opts *Options) string {
-	if o := &opts.Websocket; o.NoTLS || o.TLSConfig == nil {
+	if opts.Websocket.TLSConfig == nil {
 		return "ws"
 	}
 	return "wss"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,7 +23,8 @@ func (p *program) checkCommand() *cobra.Command {
 		Short: "Explain every mistake in a configuration file",
 		Long: `Explain every mistake in a configuration file: its place, the line itself, and a
 suggestion if there is one. Exit status 1 if a server would not start with the file,
-or would start with a warning.
+or would start with a warning. That includes a warning about an option that is not used,
+such as mqtt; a note about a tuning option without effect does not count.
 
 This includes mistakes that only show when a server starts, such as an option that
 needs another one. Nothing is started, and no port is opened. -t finds the same
@@ -54,26 +56,32 @@ mistakes, reports them in nats-server's words, and also uses the other flags.`,
 func (p *program) check(file string) error {
 	opts, report, err := conf.Load(file)
 	e := explainer{file: file, lines: map[string][]string{}}
+	var unused []conf.Problem
+	if err == nil {
+		unused = opts.Unused()
+		_, err = server.NewServer(opts)
+	}
 	var list *conf.Errors
 	switch {
 	case errors.As(err, &list):
 		for _, problem := range list.Problems {
 			e.explain("error", problem)
 		}
-	case err != nil:
+	case err != nil && opts == nil:
 		e.explain("error", located(file, err))
+	case err != nil:
+		e.explain("error", conf.Problem{Text: err.Error()})
 	}
 	if report != nil {
 		for _, w := range report.Warnings {
 			e.explain("warning", w)
 		}
 		for _, n := range report.Notes {
-			e.explain("note", n)
-		}
-	}
-	if err == nil {
-		if _, err := server.NewServer(opts); err != nil {
-			e.explain("error", conf.Problem{Text: err.Error()})
+			if slices.Contains(unused, n) {
+				e.explain("warning", n)
+			} else {
+				e.explain("note", n)
+			}
 		}
 	}
 	fmt.Fprint(p.stderr, e.text.String())

@@ -134,10 +134,11 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 		}
 	}
 	if b, ok := v.boolean("tls"); ok && !b {
-		o.TLSConfig = nil
+		o.TLSConfig, o.TLSBlock, o.TLSCert, o.TLSKey, o.TLSCaCert = nil, nil, "", "", ""
+		o.TLSVerify, o.TLSMap, o.TLSHandshakeFirst = false, false, false
 		return nil
 	}
-	if !given || o.TLSConfig != nil && o.TLSCert == "" {
+	if !given {
 		return nil
 	}
 	config, err := serverTLS(o)
@@ -148,9 +149,31 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 	return nil
 }
 
-// serverTLS loads the files of the -tls flags. The texts of the first two errors are the
-// reference's.
-func serverTLS(o *conf.Options) (*tls.Config, error) {
+// serverTLS applies the -tls flags to the file's tls block, whose other settings stay, such as
+// pinned certificates and min_version.
+func serverTLS(o *conf.Options) (config *tls.Config, err error) {
+	if config = o.TLSConfig.Clone(); config == nil {
+		config = &tls.Config{MinVersion: tls.VersionTLS12}
+	}
+	if b := o.TLSBlock; b == nil || len(config.Certificates) == 0 || b.CertFile != o.TLSCert || b.KeyFile != o.TLSKey {
+		if config.Certificates, err = flagCertificate(o); err != nil {
+			return nil, err
+		}
+	}
+	if config.ClientAuth = tls.NoClientCert; o.TLSVerify {
+		config.ClientAuth = tls.RequireAndVerifyClientCert
+	}
+	if o.TLSCaCert != "" {
+		if config.ClientCAs, err = readAuthorities(o.TLSCaCert); err != nil {
+			return nil, err
+		}
+	}
+	return config, nil
+}
+
+// flagCertificate loads the files of -tlscert and -tlskey. The texts of the first two errors
+// are the reference's.
+func flagCertificate(o *conf.Options) ([]tls.Certificate, error) {
 	if o.TLSCert == "" {
 		return nil, errors.New("TLS Server certificate must be present and valid")
 	}
@@ -161,14 +184,5 @@ func serverTLS(o *conf.Options) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
 	}
-	config := &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
-	if o.TLSVerify {
-		config.ClientAuth = tls.RequireAndVerifyClientCert
-	}
-	if o.TLSCaCert != "" {
-		if config.ClientCAs, err = readAuthorities(o.TLSCaCert); err != nil {
-			return nil, err
-		}
-	}
-	return config, nil
+	return []tls.Certificate{cert}, nil
 }

@@ -41,6 +41,9 @@ func (p *program) testConfig(values flagValues) int {
 	if err != nil {
 		return p.failConfig(err)
 	}
+	for _, w := range opts.Unused() { // the reference's -t accepts these files, so only check fails
+		fmt.Fprintln(p.stderr, w)
+	}
 	fmt.Fprintf(p.stderr, "%s: configuration file %s is valid (%s)\n", p.name, file, report.Digest)
 	if next, ok := values.text("test_reload"); ok {
 		return p.testReload(opts, next, values)
@@ -130,7 +133,7 @@ func (p *program) serve(values flagValues) int {
 	}
 	srv, err := server.NewServer(opts)
 	if err != nil {
-		return p.fail(err)
+		return p.failConfig(err)
 	}
 	if opts.JetStream {
 		slack.Widen()

@@ -33,6 +33,8 @@ type Rules struct {
 	// Token and the single user belong to the global account.
 	Token  string
 	Single *User
+	// TokenProxyRequired is set if the token holds through a trusted proxy only.
+	TokenProxyRequired bool
 	// Default is the user of clients without credentials, nil for none.
 	Default *User
 	// Open admits clients without credentials to the global account although
@@ -112,7 +114,7 @@ func (r *Rules) find(c *core.Conn, req *protocol.Connect) (*User, error) {
 		if !matches(r.Token, req.Token) {
 			return nil, errCredentials
 		}
-		return &User{Account: r.Global}, nil
+		return &User{Account: r.Global, ProxyRequired: r.TokenProxyRequired}, nil
 	case r.Single != nil && r.MapTLS:
 		return r.ByCertificate(c)
 	case r.Single != nil:

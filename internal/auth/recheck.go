@@ -29,7 +29,7 @@ func (r *Rules) Recheck(before *Rules, c *core.Conn, said *protocol.Connect) *pr
 	case !g.Configured:
 		return protocol.ErrAuthorization
 	case g.User == "":
-		if r.Token != before.Token {
+		if r.Token != before.Token || r.TokenProxyRequired && !g.ProxyRequired {
 			return protocol.ErrAuthorization
 		}
 		return nil

@@ -1,0 +1,3 @@
+package conf
+
+var decodeProxyProtocol = refused[Options]("switch the PROXY protocol off in the load balancer")

@@ -1,0 +1,166 @@
+package conf
+
+import (
+	"crypto/tls"
+	"fmt"
+	"slices"
+)
+
+// findings are the options that would not take effect because of other options: see
+// unsupported.go for the verdicts. They are looked for in the final options, since flags
+// and programs can cause and cure them.
+type findings struct {
+	places            places
+	refused, warnings []Problem
+}
+
+// refuse refuses the option at path if when is true.
+func (f *findings) refuse(when bool, path, why string) {
+	if when {
+		f.refused = append(f.refused, Problem{Pos: f.places[path], Text: fmt.Sprintf("%q would be ignored: %s", path, why)})
+	}
+}
+
+// warn adds a warning about the option at path if when is true.
+func (f *findings) warn(when bool, path, why string) {
+	if when {
+		f.warnings = append(f.warnings, Problem{Pos: f.places[path], Text: fmt.Sprintf("%q is not used: %s", path, why)})
+	}
+}
+
+// Unused returns the warnings about options that a server starts with but does not use. [C-9]
+func (o *Options) Unused() []Problem { return o.ineffective().warnings }
+
+// checkEffective refuses options that protect something and would be ignored.
+func (o *Options) checkEffective() error {
+	if refused := o.ineffective().refused; len(refused) > 0 {
+		return &Errors{refused}
+	}
+	return nil
+}
+
+func (o *Options) ineffective() *findings {
+	f := &findings{places: o.places}
+	f.clientUsers(o)
+	f.operators(o)
+	f.otherUsers(o)
+	f.clientTLS(o)
+	f.otherTLS(o)
+	_, mqtt := o.places["mqtt"]
+	f.warn(mqtt || o.MQTT.Port != 0, "mqtt", "midge does not speak MQTT")
+	f.warn(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
+		`without "key", streams are stored unencrypted`)
+	f.warn(o.RoutesStr != "" && len(o.Routes) == 0, "RoutesStr", "set Routes, for example with RoutesFromStr")
+	return f
+}
+
+const needsUser = `it needs a "user" beside it`
+
+// clientUsers judges the authorization block.
+func (f *findings) clientUsers(o *Options) {
+	listed := len(o.Users)+len(o.Nkeys) > 0
+	_, inBlock := o.places["authorization.users"]
+	_, fromFile := o.places["authorization.default_permissions"]
+	f.refuse(o.Password != "" && o.Username == "", "authorization.password", needsUser)
+	f.refuse(o.DefaultPermissions != nil && !inBlock && (fromFile || !listed), "authorization.default_permissions",
+		`it applies to the "users" of the same block only; list the users there, or set it in each account`)
+	f.refuse(o.ProxyRequired && o.Username == "" && o.Authorization == "" && !listed, "authorization.proxy_required",
+		"it needs a user or a token; with operators, set it in the users' JWTs")
+	f.warn(o.Username != "" && (len(o.Users) > 0 || o.Authorization != ""), "authorization.user", "a list of users or a token takes its place")
+	f.warn(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
+}
+
+// operators judges options that need operators, and those that operators replace.
+func (f *findings) operators(o *Options) {
+	const replaced = "with an operator, clients authenticate by JWTs"
+	trusted := o.hasOperators()
+	f.warn(!trusted && (o.Resolver != nil || o.AccountResolver != nil), "resolver", "accounts come from it only where an operator is trusted")
+	f.refuse(!trusted && len(o.PinnedAccounts) > 0, "resolver_pinned_accounts", `it needs an "operator"`)
+	f.refuse(trusted && o.AuthCallout != nil, "authorization.auth_callout", "with an operator, set it in the account's JWT")
+	f.warn(trusted && o.Username != "", "authorization.user", replaced)
+	f.warn(trusted && o.Authorization != "", "authorization.token", replaced)
+	f.warn(trusted && len(o.Users)+len(o.Nkeys) > 0, "authorization.users", replaced)
+}
+
+// otherUsers judges the authorization blocks of the other listeners.
+func (f *findings) otherUsers(o *Options) {
+	const shared = "WebSocket clients authenticate as the configured users; remove it, and limit users with allowed_connection_types"
+	w, l := &o.Websocket, &o.LeafNode
+	f.refuse(o.Cluster.Password != "" && o.Cluster.Username == "", "cluster.authorization.password", needsUser)
+	f.refuse(o.Gateway.Password != "" && o.Gateway.Username == "", "gateway.authorization.password", needsUser)
+	if w.Port != 0 {
+		f.refuse(w.Password != "" && w.Username == "", "websocket.authorization.password", needsUser)
+		f.refuse(w.Username != "" && len(o.Users) > 0, "websocket.authorization.user", shared)
+		f.refuse(w.Token != "" && len(o.Users) > 0, "websocket.authorization.token", shared)
+		f.warn(w.Token != "" && w.Username != "", "websocket.authorization.token", "the user takes its place")
+	}
+	if l.Port == 0 {
+		return
+	}
+	single := l.Username != "" || l.Nkey != ""
+	f.refuse(l.Password != "" && l.Username == "", "leafnodes.authorization.password", needsUser)
+	f.refuse(l.ProxyRequired && !single && len(l.Users) == 0, "leafnodes.authorization.proxy_required", needsUser)
+	f.refuse(slices.ContainsFunc(l.Users, func(u *User) bool { return u.Permissions != nil }), "LeafNode.Users.Permissions",
+		"put the user into Users, where its permissions apply to leafnodes too")
+	f.warn(l.Account != "" && !single && len(l.Users) > 0, "leafnodes.authorization.account", `each entry of "users" names its own account`)
+	f.warn(l.Nkey != "" && l.Username != "", "leafnodes.authorization.nkey", "the user takes its place")
+	f.warn(single && len(l.Users) > 0, "leafnodes.authorization.users", "the single user or nkey takes their place")
+}
+
+// clientTLS judges the TLS options of the client listener. Only TLSConfig secures it: a
+// program has to make that from the others.
+func (f *findings) clientTLS(o *Options) {
+	const remedy = "set TLSConfig, for example with GenTLSConfig"
+	if o.TLSConfig == nil {
+		f.refuse(o.TLS, "TLS", remedy)
+		f.refuse(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
+		f.refuse(o.TLSCaCert != "", "TLSCaCert", remedy)
+		f.refuse(o.TLSHandshakeFirst, "TLSHandshakeFirst", remedy)
+	}
+	f.refuse(o.TLSVerify && !asksForCertificate(o.TLSConfig), "TLSVerify", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
+	f.refuse(o.TLSMap && !asksForCertificate(o.TLSConfig), "TLSMap", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
+	f.warn(o.TLSMap && (len(o.Users) == 0 && o.Username == "" || o.hasOperators()), "tls.verify_and_map",
+		`there are no users to map certificates to; add them, or write "verify"`)
+	f.pins("tls", o.TLSBlock, o.TLSConfig)
+}
+
+func asksForCertificate(c *tls.Config) bool {
+	return c != nil && (c.ClientAuth != tls.NoClientCert || c.GetConfigForClient != nil)
+}
+
+// pins refuses pinned certificates that a program has put into a block, but that its
+// tls.Config does not check.
+func (f *findings) pins(path string, b *TLS, c *tls.Config) {
+	f.refuse(b != nil && len(b.Pinned) > 0 && (c == nil || c.VerifyConnection == nil), path+".pinned_certs",
+		"TLSConfig has no VerifyConnection that checks them")
+}
+
+// otherTLS judges the tls blocks of the other listeners and of remotes.
+func (f *findings) otherTLS(o *Options) {
+	for _, l := range []struct {
+		path   string
+		block  *TLS
+		config *tls.Config
+		peers  bool // routes or gateways
+	}{
+		{"cluster.tls", o.Cluster.TLSBlock, o.Cluster.TLSConfig, true}, {"gateway.tls", o.Gateway.TLSBlock, o.Gateway.TLSConfig, true},
+		{"leafnodes.tls", o.LeafNode.TLSBlock, o.LeafNode.TLSConfig, false}, {"websocket.tls", o.Websocket.TLSBlock, o.Websocket.TLSConfig, false},
+	} {
+		if l.block == nil {
+			continue
+		}
+		f.pins(l.path, l.block, l.config)
+		f.refuse(l.block.RateLimit > 0, l.path+".connection_rate_limit", "only the top-level tls block limits the rate; limit this port in a firewall")
+		f.refuse(l.peers && l.block.Map, l.path+".verify_and_map", `restrict servers with "verify_cert_and_check_known_urls" or "pinned_certs"`)
+		f.warn(l.peers && l.block.HandshakeFirst, l.path+".handshake_first", "routes and gateways send INFO before the handshake")
+	}
+	l := &o.LeafNode
+	f.refuse(l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "", "leafnodes.tls.verify_and_map",
+		`list the certificates' users in leafnodes.authorization.users, or write "verify"`)
+	for _, r := range l.Remotes {
+		f.pins("leafnodes.remotes.tls", r.TLSBlock, r.TLSConfig)
+	}
+	for _, r := range o.Gateway.Gateways {
+		f.pins("gateway.gateways.tls", r.TLSBlock, r.TLSConfig)
+	}
+}
