@@ -35,16 +35,17 @@ type Broker struct {
 	mu       sync.Mutex // guards accounts against changes; reading needs no lock
 	accounts sync.Map   // string -> *Account
 
-	traffic, clients flow // all connections; clients only
-	subscriptions    atomic.Int64
-	slowConsumers    [kindCount]atomic.Int64
-	openConns        [kindCount]atomic.Int64 // connections
-	staleConns       [kindCount]atomic.Int64
-	stalls           atomic.Int64
-	drops            *drops.Ledger // of messages of no account; immutable
-	dropExamples     drops.Examples
-	noStall          atomic.Bool
-	protocolLog      atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
+	traffic, clients       flow // all connections; clients only
+	subscriptions          atomic.Int64
+	slowConsumers          [kindCount]atomic.Int64
+	openConns              [kindCount]atomic.Int64 // connections
+	staleConns             [kindCount]atomic.Int64
+	stalls                 atomic.Int64
+	drops                  *drops.Ledger // of messages of no account; immutable
+	dropExamples           drops.Examples
+	noStall                atomic.Bool
+	maxPayload, maxSubject atomic.Int64                // bytes; see SetSizeLimits
+	protocolLog            atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
 
 	// server describes this server in what it publishes itself; nil without
 	// a system account, and then nothing is traced. [T-21]
@@ -57,6 +58,7 @@ type Broker struct {
 func New(g *group.Group, log Logger) *Broker {
 	b := &Broker{goroutines: g, log: log, processors: runtime.GOMAXPROCS(0)}
 	b.drops = drops.NewLedger("", &b.dropExamples)
+	b.SetSizeLimits(defaultMaxPayload, 0)
 	b.Account(GlobalAccount)
 	return b
 }

@@ -32,7 +32,7 @@ func (p *Publisher) deliverBurst() {
 	}
 	clear(b.waiting[:b.count])
 	burstBuffers.Put(b.waiting)
-	b.waiting, b.count, b.bytes, b.size = nil, 0, 0, 0
+	b.waiting, b.count, b.bytes, b.size, b.largest = nil, 0, 0, 0, 0
 }
 
 // deliverTogether queues the buffered messages for a client's subscription. It returns false,
@@ -67,6 +67,9 @@ func (p *Publisher) sendTogether(t *linkTarget) bool {
 	if b.headers {
 		line.HdrText, sizes = placeholderSize, len(placeholderSize)+len(" ")+len(crlf)
 	}
+	if !c.acceptsPayload(b.largest) || !line.WellFormed() || line.ArgBytes()+maxSizesBytes > c.maxLine() {
+		return false
+	}
 	p.textScratch = c.style(p.textScratch[:0], line)
 	if !p.queueBurst(c, p.textScratch[:len(p.textScratch)-sizes], nil) {
 		return false
@@ -74,6 +77,9 @@ func (p *Publisher) sendTogether(t *linkTarget) bool {
 	b.account.stats.links[c.Kind().linkGroup()].addMany(b.count, b.size)
 	return true
 }
+
+// maxSizesBytes bounds the two sizes of a control line.
+const maxSizesBytes = len("999999999 999999999")
 
 // placeholderSize makes the link's style write a control line with headers.
 var placeholderSize = []byte("0")

@@ -57,6 +57,9 @@ type Conn struct {
 	connect         atomic.Pointer[protocol.Connect] // nil before CONNECT
 	logPrefix       atomic.Pointer[string]           // prefix of log lines
 
+	peerLimits  linkLimits
+	lastLeftOut atomic.Int64 // unix nanoseconds; see warnLeftOut
+
 	outbound Outbound
 
 	ping pinger
@@ -84,6 +87,7 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c.format = formatMsg
 	c.publisher.init(b, c, kind)
 	c.outbound.setLimit(defaultMaxPending)
+	c.SetPeerLimits(0, 0)
 	c.lastRead.Store(c.start.UnixNano())
 	c.lastActivity.Store(c.start.UnixNano())
 	c.setTransport(nc)

@@ -95,6 +95,9 @@ func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
 	if r == drops.ClientClosed && to.Kind().IsLink() {
 		r = drops.LinkDown
 	}
+	if r == drops.LinkLimit {
+		to.warnLeftOut(m.Account, "message", string(m.Subject), why)
+	}
 	p.Drop(m, r, to)
 }
 

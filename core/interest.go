@@ -108,6 +108,14 @@ func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, er
 	return s, nil
 }
 
+// AddLoopProbe subscribes to this server's own subject for finding loops of leafnodes. No other
+// subscription here to such a subject is announced. [L-8]
+func (a *Account) AddLoopProbe(subject string) error {
+	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
+	s.handler, s.private = func(*Publisher, *Subscription, *Msg) bool { return false }, false
+	return a.insertSubscription(s)
+}
+
 // Unhandle removes a handler. A message that is being delivered meanwhile may
 // still arrive.
 func (a *Account) Unhandle(s *Subscription) {

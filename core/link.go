@@ -17,6 +17,7 @@ func (c *Conn) SetLink(style LinkStyle, headers, traces bool) {
 	c.style = style
 	c.remoteTraces.Store(traces)
 	c.SetDelivery(headers, true)
+	c.SetPeerLimits(0, 0)
 }
 
 // BecomeSpoke makes this server the spoke of an accepted leafnode connection whose peer has

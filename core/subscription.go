@@ -3,6 +3,8 @@ package core
 import (
 	"strings"
 	"sync/atomic"
+
+	"github.com/midge-nats/midge/protocol"
 )
 
 // Subscription is a client's SUB, another server's interest on a link, or a
@@ -51,6 +53,8 @@ func newSubscription(acc *Account, c *Conn, subject, queue, sid []byte, now int6
 	text := b.String()
 	n, q := len(subject), len(subject)+len(queue)
 	s := &Subscription{acc: acc, conn: c, subject: text[:n], queue: text[n:q], sid: text[q:], created: now}
+	// A user who subscribes to another server's loop subject would make it close its leafnode link.
+	s.private = strings.HasPrefix(s.subject, protocol.LoopPrefix) && (c == nil || !c.Kind().IsLink())
 	s.weight.Store(1)
 	return s
 }

@@ -245,6 +245,19 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		Origin: m.Origin, Account: m.Account.wire, Subject: subject, Reply: reply, Queues: t.queues,
 		HdrText: m.HdrText, SizeText: m.SizeText,
 	}
+	cut := c.fitQueues(line)
+	if reason := c.checkLinkMsg(line, m.Size()); reason != "" {
+		return reason
+	}
+	if cut {
+		p.dropRefused(m, trace.NotDeliveredControlLine, c) // for the groups that are left out
+	}
+	return p.queueForLink(c, line, m)
+}
+
+// queueForLink queues a message with its control line for a link.
+func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string {
+	reply := line.Reply
 	var permission *access.Responses
 	if len(reply) > 0 && c.tracksReplies.Load() {
 		permission = c.replyRule(gatewayreply.Plain(reply))
@@ -252,6 +265,10 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	wire := m.Wire
 	o := &c.outbound
 	o.mu.Lock()
+	if int64(len(wire))/linkPendingFactor >= o.maxPending { // by itself it would close the link as slow
+		o.mu.Unlock()
+		return trace.NotDeliveredTooLarge
+	}
 	if o.flags&(outSlow|outClosed) != 0 {
 		if reason := p.holdBackLocked(c); reason != "" {
 			o.mu.Unlock()
@@ -266,7 +283,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		p.textScratch = appendInt(p.textScratch[:0], len(wire)-len(crlf))
 		line.HdrText, line.SizeText = nil, p.textScratch
 	}
-	b := o.reserveLocked(linkLineBytes(line) + len(wire))
+	b := o.reserveLocked(len("HMSG \r\n") + line.ArgBytes() + len(wire))
 	before := len(b)
 	b = c.style(b, line)
 	o.commitLocked(b, before, wire)
@@ -286,15 +303,6 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		c.checkPending()
 	}
 	return ""
-}
-
-// linkLineBytes bounds the length of a control line.
-func linkLineBytes(l *protocol.LinkMsg) int {
-	n := len("HMSG    +   \r\n") + len(l.Origin) + len(l.Account) + len(l.Subject) + len(l.Reply) + len(l.HdrText) + len(l.SizeText)
-	for _, q := range l.Queues {
-		n += len(q) + 1
-	}
-	return n
 }
 
 // sendTraced sends a traced message with the number of its hop, unless it is
@@ -325,6 +333,10 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
+	if !r.Only() && !c.acceptsPayload(n.Size()) && c.acceptsPayload(m.Size()) { // tracing must not lose a message [T-58]
+		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
+		e.Error = trace.DeliveredUntraced
+	}
 	failed := p.sendToTarget(t, n)
 	p.Pop()
 	if failed != "" {
@@ -332,6 +344,15 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 	}
 	r.Egress(e)
 	return failed
+}
+
+// withoutTraceHeaders returns a header block that does not ask for a trace, and is not longer than
+// hdr. A traceparent stays: it is the application's.
+func withoutTraceHeaders(hdr []byte) []byte {
+	for _, name := range []string{trace.DestHeader, trace.HopHeader, trace.ParentHeader} {
+		hdr = protocol.AppendWithoutHeader(nil, hdr, name)
+	}
+	return hdr
 }
 
 // sendUntraced sends a traced message to a leafnode through an import that does not allow tracing:
@@ -346,7 +367,9 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
-	n.setWire(endTraceHeader(m.Header()), m.Payload())
+	if n.setWire(endTraceHeader(m.Header()), m.Payload()); !t.conn.acceptsPayload(n.Size()) {
+		n.setWire(withoutTraceHeaders(m.Header()), m.Payload())
+	}
 	failed := p.sendToTarget(t, n)
 	p.Pop()
 	return failed

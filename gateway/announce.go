@@ -50,7 +50,7 @@ func (c *Conn) sendChange(acc *core.Account, all link.Tally, i link.Interest, be
 		c.conn.Send(c.appendAll(lines, acc, all))
 		return
 	}
-	c.conn.Send(appendInterest(nil, acc, i, begins))
+	c.conn.Send(c.appendInterest(nil, acc, i, begins))
 }
 
 // sendSnapshot sends a new peer all interest. SubscriptionChanged, which sees the peer
@@ -70,13 +70,13 @@ func (c *Conn) sendSnapshot() {
 func (c *Conn) appendAll(dst []byte, acc *core.Account, all link.Tally) []byte {
 	for i := range all {
 		if i.Queue != "" {
-			dst = appendInterest(dst, acc, i, true)
+			dst = c.appendInterest(dst, acc, i, true)
 		}
 	}
 	dst = append(dst, c.manager.commandLine(cmdStart, acc)...)
 	for i := range all {
 		if i.Queue == "" {
-			dst = appendInterest(dst, acc, i, true)
+			dst = c.appendInterest(dst, acc, i, true)
 		}
 	}
 	return append(dst, c.manager.commandLine(cmdDone, acc)...)
@@ -89,9 +89,15 @@ func (m *Manager) commandLine(n int, acc *core.Account) []byte {
 }
 
 // appendInterest writes RS+, with the weight 1 for a group, or RS-.
-func appendInterest(dst []byte, acc *core.Account, i link.Interest, begins bool) []byte {
-	in := &protocol.Interest{Account: acc.Name(), Subject: i.Subject, Queue: i.Queue, Weight: 1}
+func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, begins bool) []byte {
+	in := &protocol.Interest{Account: acc.Name(), Subject: i.Subject, Queue: i.Queue}
 	if begins {
+		in.Weight = 1
+	}
+	switch {
+	case !c.conn.MayAnnounce(acc, in):
+		return dst
+	case begins:
 		return protocol.AppendRouteSub(dst, in)
 	}
 	return protocol.AppendRouteUnsub(dst, in, false)

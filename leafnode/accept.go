@@ -1,6 +1,7 @@
 package leafnode
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
@@ -103,6 +104,7 @@ func (c *Conn) negotiate(arg []byte) error {
 	if err != nil {
 		return err
 	}
+	c.conn.SetPeerLimits(info.MaxPayload, 0) // a nats-server tells it only here, and only if it has a leafnode port
 	s := c.manager.settings().Compression
 	if c.mode, err = s.Choose(info.Compression); err != nil || !link.Compresses(c.mode) {
 		return err
@@ -161,7 +163,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 		return protocol.ErrWrongPortLeaf
 	case said.Gateway != "":
 		return link.Refuse(protocol.WrongGateway, "Rejecting connection from gateway %q on the leafnode port", said.Gateway)
-	case strings.Contains(said.Cluster, " "):
+	case protocol.HasSeparator(said.Cluster):
 		return link.Refuse(protocol.ProtocolViolation, "cluster name cannot contain spaces")
 	}
 	if cluster := c.manager.deps.Cluster(); cluster != "" && said.Cluster == cluster {
@@ -177,7 +179,9 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if err := c.setSpokePermissions(grant.Permissions, said); err != nil {
 		return err
 	}
+	payload := cmp.Or(said.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.SetLink(protocol.AppendLeafMsg, said.Headers, said.Protocol >= trace.Level)
+	c.setPeerLimits(said.Version, payload, said.MaxControlLine)
 	info := c.connectInfo(grant)
 	c.conn.Send(info.Marshal())
 	if isOlder(said.Version, own.MinVersion) {

@@ -3,7 +3,6 @@ package leafnode
 import (
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -27,6 +26,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.mode, RemoteAccount: r.Account,
 	}
 	said.Name, said.Version, said.Headers, said.Protocol = own.ServerName, own.Version, true, trace.Level
+	said.MaxPayload, said.MaxControlLine = c.conn.MaxPayload(), protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	if err := c.addCredentials(&said, info, u); err != nil {
 		return err
 	}
@@ -36,6 +36,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	c.cluster, c.isolated = info.Cluster, r.Isolate
 	c.conn.SetName(info.ServerName)
 	c.conn.SetLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
+	c.setPeerLimits(info.Version, info.MaxPayload, info.MaxControlLine)
 	c.conn.Send(said.Marshal())
 	if !info.InfoOnConnect {
 		return c.applyHubPermissions(info)
@@ -45,6 +46,18 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 		c.conn.Close(protocol.StaleConnection)
 	}))
 	return nil
+}
+
+// setPeerLimits notes what the other server accepts. One that does not tell its max_payload is taken
+// to have the same as this server. A nats-server 2.9 does not apply it to leafnodes. [leafnode.md 1]
+func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine int) {
+	switch {
+	case version != "" && isOlder(version, "2.10.0"):
+		maxPayload = 0
+	case maxPayload <= 0:
+		maxPayload = c.conn.MaxPayload()
+	}
+	c.conn.SetPeerLimits(maxPayload, maxControlLine)
 }
 
 // addCredentials puts the credentials into CONNECT: those of the address in addition to
@@ -89,7 +102,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 	if c.registered && info.Import == nil && info.Export == nil {
 		return nil
 	}
-	if strings.Contains(info.Cluster, " ") {
+	if protocol.HasSeparator(info.Cluster) {
 		return link.Refuse(protocol.ProtocolViolation, "cluster name cannot contain spaces")
 	}
 	return c.applyHubPermissions(info)

@@ -120,7 +120,7 @@ func (m *Manager) connsOf(acc *core.Account) []*Conn {
 }
 
 // loopPrefix begins the subjects by which loops are found.
-const loopPrefix = "$LDS."
+const loopPrefix = protocol.LoopPrefix
 
 // loopTokenBytes is the length of the token behind it.
 const loopTokenBytes = 22
@@ -139,8 +139,7 @@ func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 	if there {
 		return s, nil
 	}
-	_, err := acc.Handle(s, "", func(*core.Publisher, *core.Subscription, *core.Msg) bool { return false })
-	return s, err
+	return s, acc.AddLoopProbe(s)
 }
 
 // ownLoop reports whether a subject is the account's own loop detection subject.
@@ -186,7 +185,7 @@ func (m *Manager) Renamed() {
 // info returns the INFO of this server for spokes. [L-1]
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
-	i.Proto = trace.Level
+	i.Proto, i.MaxControlLine = trace.Level, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.Host, i.Port = netx.Public(m.settings().Host, m.settings().Advertise, m.Port())
 	i.Headers, i.AuthRequired, i.InfoOnConnect = true, true, true
 	i.TLSRequired = m.settings().TLS != nil

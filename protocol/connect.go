@@ -78,6 +78,10 @@ type LinkConnect struct {
 	Isolate       bool     `json:"isolate,omitempty"`
 	Compression   string   `json:"compress_mode,omitempty"`
 	RemoteAccount string   `json:"remote_account,omitempty"` // the dialer's own account
+
+	// The limits of a leafnode of midge, in bytes; see Info.
+	MaxPayload     int64 `json:"max_payload,omitempty"`
+	MaxControlLine int   `json:"max_control_line,omitempty"`
 }
 
 // ParseLinkConnect reads the argument of CONNECT on a link. It differs from

@@ -41,6 +41,9 @@ type Info struct {
 	APILevel      int      `json:"api_lvl,omitempty"`
 	XKey          string   `json:"xkey,omitempty"`
 
+	// MaxControlLine is the sender's max_control_line, on links of midge where it is not the default.
+	MaxControlLine int `json:"max_control_line,omitempty"`
+
 	// Permissions of the sender (routes) or of the leafnode's user.
 	Import *SubjectPermission `json:"import,omitempty"`
 	Export *SubjectPermission `json:"export,omitempty"`

@@ -12,6 +12,9 @@ const (
 	GroupPrefix           = "$NRG."    // replicated groups
 )
 
+// LoopPrefix begins the subjects by which leafnodes find loops. [L-8]
+const LoopPrefix = "$LDS."
+
 // ForGateways reports whether a subject belongs to the replies of other clusters, in
 // either form.
 func ForGateways[S ~string | ~[]byte](subj S) bool {

@@ -169,6 +169,9 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	if c.dedicated == "" {
 		in.Account = acc.Name()
 	}
+	if !c.conn.MayAnnounce(acc, in) {
+		return dst
+	}
 	if n > 0 {
 		return protocol.AppendRouteSub(dst, in)
 	}

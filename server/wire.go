@@ -18,6 +18,7 @@ import (
 func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	s.broker = core.New(s.goroutines, s.log)
 	s.broker.SetNoStall(opts.NoFastProducerStall)
+	s.broker.SetSizeLimits(int64(opts.MaxPayload), int(opts.MaxControlLine))
 	setup, err := s.compileAccounts(opts)
 	if err != nil {
 		return err

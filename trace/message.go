@@ -22,6 +22,11 @@ type Message struct {
 	Hops   int     `json:"hops"`
 	Events []Event `json:"events"`
 
+	// OmittedEvents and OmittedHeaders count what the server left out of Events and of the request's
+	// headers to keep the message within max_payload. [T-59]
+	OmittedEvents  int `json:"omitted_events,omitempty"`
+	OmittedHeaders int `json:"omitted_headers,omitempty"`
+
 	// Span is the server's own span if it exports its spans itself, as
 	// "trace id-span id-flags". [O-22]
 	Span string `json:"span"`

@@ -43,6 +43,17 @@ const (
 	NotDeliveredFastProducer       = "Not delivered because fast producer not stalled and consumer is slow"
 )
 
+// Texts of an egress to a link that only midge has. [T-58]
+const (
+	NotDeliveredTooLarge    = "Not delivered because the message exceeds the maximum payload of the remote"
+	NotDeliveredControlLine = "Not delivered because the remote would not accept the control line"
+	DeliveredUntraced       = "Message delivered but tracing would exceed the maximum payload of the remote so no trace event generated from there"
+)
+
+// IsWarning reports whether the error text of an egress says that the message was delivered all the
+// same, to a server that sends no trace of it.
+func IsWarning(text string) bool { return text == DeliveredNoSupport || text == DeliveredUntraced }
+
 // MaxPayload is the ingress error of a message announced larger than the
 // connection may send. [T-22]
 const MaxPayload = "maximum payload exceeded"

@@ -29,6 +29,8 @@ const (
 	TooManyRequests                  // too many wait for a stream, or for the API of streams
 	MaxDeliveries                    // a consumer has given it up
 	Expired                          // it has become too old in a stream
+	SubjectTooLong                   // a mapping or transform has made its subject too long
+	LinkLimit                        // another server would close the link over it
 	reasonCount
 )
 
@@ -39,7 +41,7 @@ var names = [reasonCount]string{
 	SlowConsumer: "slow_consumer", LinkDown: "link_down", MaxPayload: "max_payload", Mapping: "mapping", ImportChain: "import_chain",
 	UnknownAccount: "unknown_account", TraceDenied: "trace_denied", NoTraceSupport: "no_trace_support", Duplicate: "duplicate",
 	StreamLimits: "stream_limits", StreamRefused: "stream_refused", StreamNoInterest: "stream_no_interest", TooManyRequests: "too_many_requests",
-	MaxDeliveries: "max_deliveries", Expired: "expired",
+	MaxDeliveries: "max_deliveries", Expired: "expired", SubjectTooLong: "subject_too_long", LinkLimit: "link_limit",
 }
 
 // String returns the name in pages and metrics.
@@ -69,6 +71,8 @@ var texts = [reasonCount]string{
 	TooManyRequests:    "too many wait for the stream, or for the JetStream API",
 	MaxDeliveries:      "the consumer has delivered it as often as it may",
 	Expired:            "it became too old in the stream",
+	SubjectTooLong:     "a mapping or transform has made its subject too long",
+	LinkLimit:          "its payload or control line is more than another server accepts",
 }
 
 // Explain returns what the name of a reason means, "" for a name that this version does not know.
@@ -99,6 +103,8 @@ func OfTrace(text string) Reason {
 		return SlowConsumer
 	case trace.NotDeliveredNoSupport:
 		return NoTraceSupport
+	case trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine:
+		return LinkLimit
 	}
 	return ClientClosed
 }

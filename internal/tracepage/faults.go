@@ -26,6 +26,8 @@ var faults = map[string]fault{
 	trace.NotDeliveredAutoUnsubscribe:       {"", "has enough", "it has had as many messages as it asked for"},
 	trace.NotDeliveredFastProducer:          {"", "too slow", "it reads too slowly"},
 	trace.NotDeliveredNoSupport:             {"", "cannot trace", "it cannot trace, and the message was only to be traced"},
+	trace.NotDeliveredTooLarge:              {"", "too large", "the message is larger than its max_payload"},
+	trace.NotDeliveredControlLine:           {"", "too long", "subject, reply and queue groups do not fit into its control line"},
 	"maximum messages exceeded":             {"", "full", "it has as many messages as its max_msgs allows"},
 	"maximum bytes exceeded":                {"", "full", "the message does not fit into its max_bytes"},
 	"maximum messages per subject exceeded": {"", "full", "it has as many messages of this subject as its max_msgs_per_subject allows"},
@@ -35,7 +37,7 @@ var faults = map[string]fault{
 // faultOf returns the fault that an event's error means, nil if there is none. An error that
 // only says that the next server is too old to trace is none.
 func faultOf(e *trace.Event) *fault {
-	if e.Error == "" || e.Error == trace.DeliveredNoSupport || e.Error == link.Missing {
+	if e.Error == "" || trace.IsWarning(e.Error) || e.Error == link.Missing {
 		return nil
 	}
 	if f, ok := faults[e.Error]; ok {

@@ -109,7 +109,7 @@ func rules(why *explain.Answer) (list []explain.Step) {
 	return list
 }
 
-// notes returns remarks about wrong clocks and missing traces.
+// notes returns remarks about wrong clocks, and about traces that are missing or cut.
 func (w *waterfall) notes(r *Report) (notes []string) {
 	if len(w.differ) > 0 {
 		var names []string
@@ -127,6 +127,10 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 	r.Root.Walk(func(n *link.Node) {
 		if n.Missing {
 			missing = append(missing, Clean(n.Message.Server.Name))
+		}
+		if omitted := n.Message.OmittedEvents; omitted > 0 {
+			notes = append(notes, fmt.Sprintf("%s left out %s to keep its trace within max_payload: there are more receivers than are shown.",
+				Clean(n.Message.Server.Name), count(omitted, "event", "events")))
 		}
 	})
 	if len(missing) > 0 {

@@ -65,6 +65,9 @@ func (c *chart) server(n *link.Node) string {
 	if in.Error != "" {
 		text += "<br/>" + label(in.Error)
 	}
+	if m.OmittedEvents > 0 {
+		text += "<br/>" + label(plural(m.OmittedEvents, "event", "events")+" left out")
+	}
 	me := c.shape("[%s]", text)
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -107,6 +110,8 @@ func (c *chart) link(from, to, arrow, text, failure string) {
 		c.edge(from, to, arrow, text)
 	case trace.DeliveredNoSupport:
 		c.edge(from, to, arrow, "does not trace")
+	case trace.DeliveredUntraced:
+		c.edge(from, to, arrow, "too large to trace")
 	default:
 		fmt.Fprintf(c, "    %s "+failedEdge+" %s\n", from, `"`+label(failure)+`"`, to)
 	}

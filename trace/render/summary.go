@@ -17,6 +17,7 @@ type tally struct {
 	errors  int
 	streams []string // those that received the message, "T" on "S1"
 	missing []string
+	cut     []string // what the servers left out of their traces
 	links   []hop
 	skewed  bool
 	last    time.Duration // of the events, since the first ingress
@@ -35,6 +36,12 @@ func count(root *link.Node) tally {
 		if n.Missing {
 			t.missing = append(t.missing, name)
 		}
+		if omitted := n.Message.OmittedEvents; omitted > 0 {
+			t.cut = append(t.cut, name+" left out "+plural(omitted, "event", "events"))
+		}
+		if omitted := n.Message.OmittedHeaders; omitted > 0 {
+			t.cut = append(t.cut, name+" left out "+plural(omitted, "header", "headers"))
+		}
 		for i := range n.Message.Events {
 			t.add(n, &n.Message.Events[i], name)
 		}
@@ -52,7 +59,7 @@ func (t *tally) add(n *link.Node, e *trace.Event, server string) {
 	}
 	switch {
 	case e.Type != trace.EgressType && e.Type != trace.JetStreamType:
-	case e.Error != "" && e.Error != trace.DeliveredNoSupport:
+	case e.Error != "" && !trace.IsWarning(e.Error):
 		t.errors++
 	case e.Type == trace.JetStreamType:
 		t.streams = append(t.streams, strconv.Quote(e.Stream)+" on "+server)
@@ -91,6 +98,9 @@ func (p *page) summary(root *link.Node) {
 	}
 	if len(t.missing) > 0 {
 		p.warn("no trace came from " + strings.Join(t.missing, ", "))
+	}
+	for _, cut := range t.cut {
+		p.warn(cut + " to keep its trace within max_payload")
 	}
 	if p.Unlinked > 0 {
 		p.warn(plural(p.Unlinked, "trace", "traces") + " had no place in the tree")
