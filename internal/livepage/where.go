@@ -45,7 +45,27 @@ func newWhere(trace Tracer) *where { return &where{trace, make(chan struct{}, ma
 // ServeHTTP answers with the page of the trace, for the frame of the live page.
 func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var page bytes.Buffer
-	writeFramed(w, &page, f.writeTrace(&page, w, r))
+	select {
+	case f.slots <- struct{}{}:
+	default:
+		writeFramed(w, &page, errors.New("too many requests at the same time: try again in a moment"))
+		return
+	}
+	release := func() { <-f.slots }
+	defer func() { release() }()
+	err := f.writeTrace(&page, w, r)
+	if errors.Is(err, ErrCredentials) {
+		// The timer frees the slot, not the request: hanging up must not buy another guess sooner.
+		release = func() {}
+		over := make(chan struct{})
+		time.AfterFunc(refusalPatience, func() { <-f.slots; close(over) })
+		select {
+		case <-over:
+		case <-r.Context().Done():
+			return // without the answer, which a half-closed connection could still read
+		}
+	}
+	writeFramed(w, &page, err)
 }
 
 // writeFramed writes a page for the frame of the live page, or why there is none.
@@ -64,12 +84,6 @@ func writeFramed(w http.ResponseWriter, page *bytes.Buffer, err error) {
 
 // writeTrace writes the page of the trace.
 func (f *where) writeTrace(page *bytes.Buffer, w http.ResponseWriter, r *http.Request) error {
-	select {
-	case f.slots <- struct{}{}:
-		defer func() { <-f.slots }()
-	default:
-		return errors.New("too many requests at the same time: try again in a moment")
-	}
 	// Not every kind of connection has a deadline; the server's own one is left then.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formPatience))
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
@@ -80,14 +94,6 @@ func (f *where) writeTrace(page *bytes.Buffer, w http.ResponseWriter, r *http.Re
 	defer cancel()
 	field := r.PostForm.Get
 	report, err := f.trace(ctx, Question{field("subject"), field("user"), field("password"), field("credentials")})
-	if errors.Is(err, ErrCredentials) {
-		late := time.NewTimer(refusalPatience)
-		defer late.Stop()
-		select {
-		case <-late.C:
-		case <-ctx.Done():
-		}
-	}
 	if err != nil {
 		return err
 	}
