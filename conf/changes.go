@@ -3,6 +3,7 @@ package conf
 import (
 	"fmt"
 	"reflect"
+	"slices"
 )
 
 // changes returns the log lines of a reload, in the same order as the reference. [C-20]
@@ -64,6 +65,8 @@ func (c *Changes) compareLimits(old, next *Options) {
 
 func (c *Changes) compareLinks(old, next *Options) {
 	c.addIf(differ(old.Cluster, next.Cluster), "cluster")
+	c.addIf(differ(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
+		func(a, b *RemoteGatewayOpts) bool { return !differ(a.URLs, b.URLs) }), "gateway authorization")
 	c.addIf(old.JetStream != next.JetStream || next.JetStream &&
 		(old.JetStreamMaxMemory != next.JetStreamMaxMemory || old.JetStreamMaxStore != next.JetStreamMaxStore), "JetStream")
 	c.addIf(old.LogFile != next.LogFile, "log_file", next.LogFile)

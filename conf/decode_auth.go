@@ -12,7 +12,9 @@ type authBlock struct {
 	proxied               bool // has to connect through a trusted proxy
 	defaults              *Permissions
 	callout               *AuthCallout
-	account, nkey         string // leafnodes only
+	account, nkey         string   // leafnodes only
+	passwords             []string // routes and gateways only, as is the next
+	others                []LinkUser
 }
 
 // The authorization blocks: each listener has its own fields.
@@ -42,8 +44,9 @@ func init() {
 	authFields.alias("password", "pass")
 	authFields.alias("default_permissions", "default_permission", "permissions")
 	authFields.alias("auth_callout", "auth_hook")
-	linkAuthFields = authFields.only("user", "username", "password", "pass", "token", "timeout", "users",
-		"default_permissions", "default_permission", "permissions")
+	linkAuthFields = authFields.only("user", "username", "token", "timeout", "default_permissions", "default_permission", "permissions")
+	linkAuthFields["password"], linkAuthFields["users"] = decodeLinkPassword, decodeLinkUsers
+	linkAuthFields.alias("password", "pass")
 	webAuthFields = authFields.only("user", "username", "password", "pass", "token", "timeout")
 	leafAuthFields = authFields.only("user", "username", "password", "pass", "timeout", "proxy_required")
 	leafAuthFields["account"] = text(func(a *A) *string { return &a.account })
@@ -74,17 +77,20 @@ func (d *decoder) authorization(f *field, fields block[authBlock]) *authBlock {
 	return a
 }
 
-// linkAuthorization decodes the single user of other servers; who is Cluster or Gateway,
+// linkAuthorization decodes the users of other servers; who is Cluster or Gateway,
 // for messages.
 func (d *decoder) linkAuthorization(f *field, who string) *authBlock {
 	a := d.authorization(f, linkAuthFields)
 	if a == nil {
 		return nil
 	}
-	switch {
-	case a.hasUsers:
-		d.fail(f.Pos, "%s authorization does not allow multiple users", who)
-	case a.token != "":
+	d.collectLinkUsers(a, f.Pos, who)
+	if who == "Cluster" {
+		d.o.Cluster.OtherUsers = a.others
+	} else {
+		d.o.Gateway.OtherUsers = a.others
+	}
+	if a.token != "" {
 		d.fail(f.Pos, "%s authorization does not support tokens", who)
 	}
 	if a.defaults != nil {

@@ -3,6 +3,7 @@ package conf
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -29,7 +30,7 @@ var fixedStreams = []string{
 // fixedBlocks are the blocks that a running server cannot change, except for
 // the fields named.
 var fixedBlocks = map[string][]string{
-	"Gateway": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Gateways"},
+	"Gateway": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Gateways", "Username", "Password", "OtherUsers"},
 	"LeafNode": {"TLSConfig", "TLSTimeout", "TLSBlock", "AuthTimeout", "Compression", "CompressionRTT", "Remotes",
 		"Username", "Password", "Nkey", "Account", "ProxyRequired", "Users"},
 	"Websocket": {"TLSConfig", "TLSTimeout", "TLSBlock"},
@@ -167,12 +168,19 @@ func describeGateways(v reflect.Value) string {
 	return fmt.Sprintf("{Gateways:%v}", list)
 }
 
-// sameGateways reports whether the other clusters are the same but for TLS.
+// sameGateways reports whether the other clusters are the same but for TLS and credentials.
 func sameGateways(a, b reflect.Value) bool {
 	x, y := a.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts), b.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts)
 	return slices.EqualFunc(x, y, func(x, y *RemoteGatewayOpts) bool {
-		return x.Name == y.Name && slices.EqualFunc(x.URLs, y.URLs, sameURL)
+		return x.Name == y.Name && slices.EqualFunc(x.URLs, y.URLs, sameAddress)
 	})
+}
+
+// sameAddress reports whether two URLs are the same but for their credentials.
+func sameAddress(a, b *url.URL) bool {
+	x, y := *a, *b
+	x.User, y.User = nil, nil
+	return sameURL(&x, &y)
 }
 
 // keepStore refuses another folder and lower limits while JetStream is on. Limits that

@@ -83,7 +83,7 @@ func TestReloadRefusals(t *testing.T) {
 		{"cluster {name: c, listen: \"a:1\"}", "cluster {name: c, listen: \"b:1\"}", not + "cluster host: old=a, new=b"},
 		{"cluster {name: c, port: 1}", "cluster {name: c, port: 2}", not + "cluster port: old=1, new=2"},
 		{"gateway {name: a, port: 1, authorization {user: u, password: one}}", "gateway {name: b, port: 1, authorization {user: u, password: two}}",
-			not + "Gateway: old={Name:a Password:[REDACTED]}, new={Name:b Password:[REDACTED]}"},
+			not + "Gateway: old={Name:a}, new={Name:b}"},
 		{"gateway {name: a, port: 1}", `gateway {name: a, port: 1, gateways: [{name: b, url: "nats://u:secret@b:1"}]}`, not + "Gateway: old={Gateways:[]}, new={Gateways:[b:[nats://u:xxxxx@b:1]]}"},
 		{`gateway {name: a, port: 1, gateways: [{name: b, url: "nats://b:1"}]}`, `gateway {name: a, port: 1, gateways: [{name: b, url: "nats://b:2"}]}`,
 			not + "Gateway: old={Gateways:[b:[nats://b:1]]}, new={Gateways:[b:[nats://b:2]]}"},

@@ -20,6 +20,9 @@ type TLS struct {
 	Pos                       Pos
 }
 
+// CheckPinned returns an error unless the peer's certificate has one of the pinned keys.
+func (t *TLS) CheckPinned(s tls.ConnectionState) error { return onlyPinned(t.Pinned)(s) }
+
 // ClusterOpts are the cluster block.
 type ClusterOpts struct {
 	Name           string
@@ -28,6 +31,7 @@ type ClusterOpts struct {
 	Port           int
 	Username       string
 	Password       string
+	OtherUsers     []LinkUser // accepted besides Username, as while a password is rotated
 	AuthTimeout    float64
 	TLSConfig      *tls.Config
 	TLSTimeout     float64
@@ -54,6 +58,7 @@ type GatewayOpts struct {
 	Port           int
 	Username       string
 	Password       string
+	OtherUsers     []LinkUser // accepted besides Username, as while a password is rotated
 	AuthTimeout    float64
 	TLSConfig      *tls.Config
 	TLSTimeout     float64

@@ -40,6 +40,6 @@ func (c *ClusterOpts) Listen(s string) error {
 	if !ok {
 		return errors.New("expected cluster password to be set")
 	}
-	c.Username, c.Password = u.User.Username(), password
+	c.Username, c.Password, c.OtherUsers = u.User.Username(), password, nil
 	return nil
 }

@@ -182,7 +182,7 @@ func TestLinkProblems(t *testing.T) {
 		{`cluster {routes: ["nats://a:1", "nats://a:1"]}`, `1:33: invalid use of field "nats://a:1": Duplicate route entry detected`},
 		{`cluster {routes: [":::"]}`, `1:19: error parsing route url [":::"]`}, {`gateway {gateways: [{name: a, url: ":::"}]}`, `1:30: error parsing gateway url [":::"]`},
 		{`leafnodes {remotes: [{urls: [":::"]}]}`, `1:30: error parsing leafnode url [":::"]`},
-		{"cluster {authorization {users: []}}", "1:9: Cluster authorization does not allow multiple users"}, {"gateway {authorization {token: x}}", "1:9: Gateway authorization does not support tokens"},
+		{"cluster {authorization {users: []}}", "1:24: users has to be a list such as [{user: a, password: b}]"}, {"gateway {authorization {token: x}}", "1:9: Gateway authorization does not support tokens"},
 		{"leafnodes {authorization {user: a, users: [{user: b}]}}", "1:11: can not have a single user/pass and a users array"},
 		{"leafnodes {authorization {users: [{user: b, account: X}, {user: b}]}}", `1:11: duplicate user "b" detected in leafnode authorization`},
 		{"leafnodes {authorization {token: x}}", `1:26: unknown field "token"`}, {"websocket {authorization {users: []}}", `1:26: unknown field "users"`},

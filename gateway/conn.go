@@ -26,6 +26,8 @@ type Conn struct {
 
 	info       atomic.Pointer[protocol.Info] // the other server's INFO
 	registered atomic.Bool
+	presented  atomic.Pointer[link.Credentials] // by the other server, on an accepted connection
+	login      link.Login                       // of this server, on a dialed connection
 	authTimer  atomic.Pointer[time.Timer]
 
 	interest remoteInterest // of the other cluster, by a dialed connection
@@ -51,6 +53,17 @@ func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
 // Outbound reports whether this server dialed.
 func (c *Conn) Outbound() bool { return c.remote != nil }
+
+// Dialed returns the name of the cluster that this server dialed, "" for an accepted connection.
+func (c *Conn) Dialed() string {
+	if c.remote == nil {
+		return ""
+	}
+	return c.remote.name
+}
+
+// Presented returns the credentials in the other server's latest CONNECT, nil without one.
+func (c *Conn) Presented() *link.Credentials { return c.presented.Load() }
 
 // Configured reports whether the other cluster is in the configuration.
 func (c *Conn) Configured() bool {

@@ -58,7 +58,8 @@ func (c *Conn) secure(tc *tls.Conn, limit time.Duration) bool {
 	return true
 }
 
-// handleConnect validates the dialing server's CONNECT. [G-3] [G-5] [G-6]
+// handleConnect validates the dialing server's CONNECT. A later one replaces the credentials.
+// [G-3] [G-5] [G-6]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.Outbound() {
 		return link.CloseSilently(protocol.ProtocolViolation)
@@ -68,6 +69,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 		return err
 	}
 	m := c.manager
+	c.presented.Store(&link.Credentials{User: said.User, Password: said.Pass}) // before the check, for a concurrent reload
 	switch {
 	case m.settings().Username != "" && !m.deps.Authorize(said.User, said.Pass):
 		return protocol.ErrAuthorization
@@ -127,20 +129,29 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 		return link.CloseSilently(protocol.DuplicateServerName)
 	}
 	c.stopTimer()
-	hello := protocol.LinkConnect{Gateway: m.settings().Name}
-	hello.Name = m.deps.Info().ServerID
-	cfg, _ := c.remote.tls(m.settings())
-	hello.TLSRequired = cfg != nil
-	hello.User, hello.Pass = c.remote.credentials(m.settings())
 	c.setInfo(info)
-	c.conn.Send(append(hello.Marshal(), m.info()...))
+	c.login.Present(c.conn, c.hello)
+	c.conn.Send(m.info())
 	if !m.registerOutbound(c) {
 		return link.CloseSilently(protocol.WrongGateway)
 	}
 	c.registered.Store(true)
+	c.login.Present(c.conn, c.hello) // a reload may have changed the credentials meanwhile
 	m.deps.Broker.Log().Noticef("%s - Outbound gateway connection to %q (%s) registered", c.conn, want, info.ServerID)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
 	m.learnURLs(c.remote, info.GatewayURLs, true)
 	return nil
+}
+
+// hello returns the CONNECT of a dialed connection, with the current credentials.
+func (c *Conn) hello() *protocol.LinkConnect {
+	s := c.manager.settings()
+	hello := &protocol.LinkConnect{Gateway: s.Name}
+	hello.Name = c.manager.deps.Info().ServerID
+	cfg, _ := c.remote.tls(s)
+	hello.TLSRequired = cfg != nil
+	login := c.remote.credentials(s)
+	hello.User, hello.Pass = login.User, login.Password
+	return hello
 }

@@ -83,8 +83,14 @@ func New(deps Deps, s *Settings) *Manager {
 // settings returns the current settings. A reload replaces them.
 func (m *Manager) settings() *Settings { return m.current.Load() }
 
-// Apply installs new settings for future connections. Only certificates may differ.
-func (m *Manager) Apply(next *Settings) { m.current.Store(next) }
+// Apply installs new settings, in which only certificates and credentials may differ. Outbound
+// connections present changed credentials at once. [C-18]
+func (m *Manager) Apply(next *Settings) {
+	m.current.Store(next)
+	for _, c := range m.Outbound() {
+		c.login.Present(c.conn, c.hello)
+	}
+}
 
 // Listen opens the gateway port.
 func (m *Manager) Listen() error {

@@ -61,16 +61,15 @@ func (r *remote) tls(s *Settings) (*tls.Config, time.Duration) {
 }
 
 // credentials returns those of the configured URL, or else this cluster's own.
-func (r *remote) credentials(s *Settings) (user, password string) {
-	if r.config != nil {
-		for _, u := range r.config.URLs {
-			if u.User != nil {
-				password, _ = u.User.Password()
-				return u.User.Username(), password
+func (r *remote) credentials(s *Settings) link.Credentials {
+	for i := range s.Remotes {
+		for _, u := range s.Remotes[i].URLs {
+			if s.Remotes[i].Name == r.name && u.User != nil {
+				return link.CredentialsOf(u)
 			}
 		}
 	}
-	return s.Username, s.Password
+	return link.Credentials{User: s.Username, Password: s.Password}
 }
 
 // The pauses between attempts. [gateway.md 9]

@@ -71,3 +71,15 @@ func (m *Manager) reconnectSpokes() {
 		}
 	}
 }
+
+// RemoteConfig reports whether this server dialed the connection, and returns the current Config
+// of its remote, nil if a reload has removed it.
+func (c *Conn) RemoteConfig() (config any, dialed bool) {
+	if c.remote == nil {
+		return nil, false
+	}
+	if r := c.dialer.latest.Load(); r != nil {
+		return r.Config, true
+	}
+	return nil, true
+}

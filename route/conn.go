@@ -1,6 +1,7 @@
 package route
 
 import (
+	"bytes"
 	"net"
 	"net/url"
 	"sync/atomic"
@@ -18,22 +19,25 @@ const level = trace.Level
 // Conn is the route protocol's half of a connection to another server.
 type Conn struct {
 	// Immutable after construction.
-	conn     *core.Conn
-	manager  *Manager
-	settings *Settings // in force when it was created
-	url      *url.URL  // that was dialed; nil for an accepted connection
-	address  string    // that the URL resolved to
-	explicit bool      // the URL is configured
-	gossip   int       // gossip mode, if it was dialed because of gossip
-	server   string    // the server whose pool or dedicated account it was dialed for; "" for a first connection
+	conn         *core.Conn
+	manager      *Manager
+	settings     *Settings // in force when it was created
+	url          *url.URL  // that was dialed; nil for an accepted connection
+	address      string    // that the URL resolved to
+	explicit     bool      // the URL is configured
+	configuredAs string    // see target.configuredAs
+	gossip       int       // gossip mode, if it was dialed because of gossip
+	server       string    // the server whose pool or dedicated account it was dialed for; "" for a first connection
 
 	// Owned by the read loop.
 	core.Operations
-	negotiated bool // compression has been negotiated
-	connected  bool // the dialer's CONNECT was accepted
-	registered bool
-	filling    bool // the next connection of the pool is being dialed
-	accounts   link.AccountCache
+	negotiated   bool // compression has been negotiated
+	connected    bool // the dialer's CONNECT was accepted
+	registered   bool
+	guardedBy    string // the other server's id, if its first INFO requires credentials
+	unauthorized bool   // the other server has refused the credentials
+	filling      bool   // the next connection of the pool is being dialed
+	accounts     link.AccountCache
 
 	// Set on registration and immutable from then on.
 	slot      int    // in the pool
@@ -52,6 +56,9 @@ type Conn struct {
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]
 
+	presented atomic.Pointer[link.Credentials] // by the other server, on an accepted connection
+	login     link.Login                       // of this server, on a dialed connection
+
 	// sent are the accounts whose whole interest was sent to the other server. Guarded
 	// by each account's interest lock and, between accounts, by mu.
 	sent sentAccounts
@@ -62,7 +69,7 @@ func (m *Manager) newConn(nc net.Conn, t *target) *Conn {
 	c := &Conn{manager: m, settings: s}
 	if t != nil {
 		c.url, c.explicit, c.gossip, c.server, c.dedicated = t.url, t.explicit, t.gossip, t.server, t.account
-		c.address = nc.RemoteAddr().String()
+		c.address, c.configuredAs = nc.RemoteAddr().String(), t.configuredAs
 	}
 	c.conn = m.deps.Broker.NewConn(nc, core.KindRoute, c)
 	c.Operations = core.NewOperations(c.conn, protocol.Route, c)
@@ -81,6 +88,9 @@ func (c *Conn) Info() *protocol.Info { return c.info.Load() }
 
 // Solicited reports whether this server dialed, and whether the route is configured.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.explicit }
+
+// Presented returns the credentials in the other server's latest CONNECT, nil without one.
+func (c *Conn) Presented() *link.Credentials { return c.presented.Load() }
 
 // HandleOp processes one operation of the other server.
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
@@ -111,7 +121,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return link.Logged(c.manager.deps.Broker.Log(), c.conn, c.handleInfo(p.Arg))
 	case protocol.OpErr:
 		c.manager.deps.Broker.Log().Errorf("%s - Route Error '%s'", c.conn, p.Arg)
-		c.refused.Store(c.dedicated != "")
+		c.unauthorized = bytes.Contains(p.Arg, []byte(protocol.ErrAuthorization.Text))
+		c.refused.Store(c.dedicated != "" && !c.unauthorized)
 		return protocol.ErrClientError
 	}
 	return nil // A+, A- and +OK mean nothing here

@@ -69,8 +69,5 @@ func (m *Manager) dialGossiped(info *protocol.Info) {
 			return // dialed anyway
 		}
 	}
-	if info.AuthRequired && m.settings().Username != "" {
-		u.User = url.UserPassword(m.settings().Username, m.settings().Password)
-	}
 	m.solicit(&target{manager: m, url: u, retries: m.settings().ConnectRetries, gossip: info.GossipMode})
 }

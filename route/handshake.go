@@ -1,8 +1,10 @@
 package route
 
 import (
+	"cmp"
 	"crypto/tls"
 	"net"
+	"net/url"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -37,7 +39,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 // serveDialed serves a connection that this server dialed. CONNECT is sent at once, INFO after the
 // other server's INFO.
 func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
-	c, u := m.newConn(nc, t), t.url
+	c := m.newConn(nc, t)
 	if m.settings().TLS != nil {
 		cfg := m.settings().TLS.Clone()
 		if cfg.ServerName == "" {
@@ -51,17 +53,30 @@ func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
 		}
 		c.conn.SetTransport(tc)
 	}
-	hello := protocol.LinkConnect{ServerID: "", Cluster: m.settings().Name, Dynamic: m.settings().Dynamic, LeafOrigin: true, LeafNoOrigin: true}
-	hello.Echo, hello.Headers, hello.Name, hello.TLSRequired = true, true, m.deps.Info().ServerID, m.settings().TLS != nil
-	if u.User != nil {
-		hello.User = u.User.Username()
-		hello.Pass, _ = u.User.Password()
-	}
 	c.connected = true
-	c.conn.Send(hello.Marshal())
+	c.login.Present(c.conn, c.hello)
 	c.awaitInfo()
 	c.conn.Serve()
 	return c
+}
+
+// hello returns the CONNECT of a dialed connection, with the current credentials.
+func (c *Conn) hello() *protocol.LinkConnect {
+	s := c.manager.settings()
+	hello := &protocol.LinkConnect{Cluster: s.Name, Dynamic: s.Dynamic, LeafOrigin: true, LeafNoOrigin: true}
+	hello.Echo, hello.Headers, hello.Name, hello.TLSRequired = true, true, c.manager.deps.Info().ServerID, s.TLS != nil
+	login := c.credentials(s)
+	hello.User, hello.Pass = login.User, login.Password
+	return hello
+}
+
+// credentials returns what a dialed connection presents: the credentials of the configured route
+// that it stems from, or the cluster's own for a server learned by gossip.
+func (c *Conn) credentials(s *Settings) link.Credentials {
+	if c.configuredAs == "" {
+		return link.Credentials{User: s.Username, Password: s.Password}
+	}
+	return link.CredentialsOf(cmp.Or(s.route(&url.URL{Host: c.configuredAs}), c.url))
 }
 
 // awaitInfo closes the connection if the other server sends no INFO in time.
@@ -69,11 +84,15 @@ func (c *Conn) awaitInfo() {
 	c.authTimer.Store(c.manager.settings().pings().CloseUnlessIntroduced(c.conn))
 }
 
-// handleConnect validates the dialing server's CONNECT.
+// handleConnect validates the dialing server's CONNECT. A later one replaces the credentials.
+//
 func (c *Conn) handleConnect(arg []byte) error {
 	said, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
 		return err
+	}
+	if c.url == nil { // before the check, for a concurrent reload
+		c.presented.Store(&link.Credentials{User: said.User, Password: said.Pass})
 	}
 	m := c.manager
 	s := m.settings()
@@ -122,6 +141,9 @@ func (c *Conn) handleInfo(arg []byte) error {
 		return link.CloseSilently(protocol.DuplicateServerName)
 	}
 	if !c.negotiated {
+		if info.AuthRequired {
+			c.guardedBy = info.ServerID
+		}
 		if again, err := c.negotiate(info); again || err != nil {
 			return err
 		}

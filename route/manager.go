@@ -91,7 +91,7 @@ func (m *Manager) Start() {
 	log.Noticef("Listening for route connections on %s", netx.Join(m.settings().Host, m.Port()))
 	m.Serve("route", m.serveAccepted)
 	for _, u := range m.settings().Routes {
-		m.solicit(&target{manager: m, url: u, explicit: true})
+		m.solicit(&target{manager: m, url: u, configuredAs: u.Host, explicit: true})
 	}
 }
 

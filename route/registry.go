@@ -29,6 +29,7 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	}
 	c.registered = true
 	c.open.Store(true)
+	c.renewLogin() // a reload may have happened during the handshake
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)

@@ -31,10 +31,21 @@ func (m *Manager) Apply(next *Settings) {
 	m.closeDetached(gone, protocol.RouteRemoved)
 	for _, u := range next.Routes {
 		if old.route(u) == nil {
-			m.solicit(&target{manager: m, url: u, explicit: true})
+			m.solicit(&target{manager: m, url: u, configuredAs: u.Host, explicit: true})
 		}
 	}
+	for _, c := range m.Conns() {
+		c.renewLogin()
+	}
 	m.deps.Changed()
+}
+
+// renewLogin presents changed credentials on a dialed connection, so that it outlives the old
+// ones. It does nothing during the handshake, while compression may be starting.
+func (c *Conn) renewLogin() {
+	if c.url != nil && c.open.Load() {
+		c.login.Present(c.conn, c.hello)
+	}
 }
 
 // fitsSettings reports whether a connection matches these settings. A reload may have happened

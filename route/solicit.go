@@ -26,13 +26,14 @@ const (
 // target is something to dial: the first connection to an unknown server, or another slot in the
 // pool of a known one.
 type target struct {
-	url      *url.URL
-	explicit bool
-	retries  int    // for a route that is not configured
-	gossip   int    // gossip mode, if it was learned by gossip
-	server   string // the server whose pool it fills; "" for a first connection
-	address  string // that led to that server: others may be behind the same name
-	account  string // that the connection is dedicated to; "" for the pool
+	url          *url.URL
+	explicit     bool
+	configuredAs string // host of the configured route whose credentials it presents; "" if learned by gossip
+	retries      int    // for a route that is not configured
+	gossip       int    // gossip mode, if it was learned by gossip
+	server       string // the server whose pool it fills; "" for a first connection
+	address      string // that led to that server: others may be behind the same name
+	account      string // that the connection is dedicated to; "" for the pool
 
 	// Owned by the goroutine that keeps it connected.
 	manager  *Manager
@@ -79,7 +80,7 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	}
 	for _, acc := range m.settings().Accounts {
 		if _, lacks := m.missingConn(info.ServerID, acc); lacks {
-			t := &target{manager: m, url: c.url, explicit: c.explicit, gossip: c.gossip, server: info.ServerID, address: c.address, account: acc}
+			t := &target{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: info.ServerID, address: c.address, account: acc}
 			m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 		}
 	}
@@ -93,7 +94,7 @@ func (m *Manager) dialNextOfPool(c *Conn) {
 	c.filling = true
 	id := c.info.Load().ServerID
 	if _, lacks := m.missingConn(id, ""); lacks {
-		t := &target{manager: m, url: c.url, explicit: c.explicit, gossip: c.gossip, server: id, address: c.address}
+		t := &target{manager: m, url: c.url, configuredAs: c.configuredAs, explicit: c.explicit, gossip: c.gossip, server: id, address: c.address}
 		m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 	}
 }
@@ -145,7 +146,7 @@ func (t *target) NextAttempt(failures int) (pause time.Duration, again bool) {
 	reason, _ := t.last.conn.Closed()
 	// Some connections end only to be made anew, or with another address.
 	atOnce := reason == protocol.RouteRemoved || t.last.isThisServer()
-	return t.manager.settings().delay(t.explicit && !atOnce, failures), true
+	return t.manager.settings().delay(t.explicit && !atOnce || t.last.unauthorized, failures), true
 }
 
 // wanted reports whether a route is still configured, or a pool slot still empty. When all
@@ -200,7 +201,8 @@ func (m *Manager) shouldRedial(c *Conn, t *target) bool {
 		t.misnamed++ // until one of the servers has the other's name
 		return t.misnamed <= maxMisnamed
 	case !t.explicit && reason != protocol.DuplicateRoute && !c.registered:
-		return false
+		// A password that is being changed is refused for a while, and nobody repeats the gossip.
+		return c.guardedBy != "" && m.Pause(dialPause) && !m.linked(c.guardedBy)
 	case !t.explicit && reason == protocol.DuplicateRoute:
 		// The other connection is there, or was closed as a duplicate too.
 		return m.Pause(dialPause) && !m.linked(info.ServerID)
@@ -256,7 +258,7 @@ func (m *Manager) dialOtherAddresses(t *target) {
 			if host, _, err := net.SplitHostPort(addr); err == nil && !linked[host] {
 				u := configured
 				u.Host = addr
-				m.solicit(&target{manager: m, url: &u})
+				m.solicit(&target{manager: m, url: &u, configuredAs: configured.Host})
 			}
 		}
 	})

@@ -3,7 +3,6 @@ package server
 import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
-	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/link"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/protocol"
@@ -19,8 +18,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 		Broker: s.broker, Info: newInfo(s.baseInfo), System: s.systemAccount, ClusterURLs: s.gatewayURLs, InCluster: s.inCluster,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
 		Authorize: func(user, password string) bool {
-			g := &s.getOpts().Gateway
-			return auth.SameUser(g.Username, g.Password, user, password)
+			return acceptsLink(s.getOpts().Gateway.Users(), user, password)
 		},
 	}, set)
 }
@@ -34,12 +32,13 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 	set := &gateway.Settings{
 		Network: network(opts),
 		Name:    g.Name, Host: g.Host, Port: g.Port, Advertise: g.Advertise,
-		Username: g.Username, Password: g.Password, AuthTimeout: seconds(g.AuthTimeout),
-		TLS: g.TLSConfig, TLSTimeout: seconds(g.TLSTimeout), KnownOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
+		AuthTimeout: seconds(g.AuthTimeout),
+		TLS:         g.TLSConfig, TLSTimeout: seconds(g.TLSTimeout), KnownOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
 		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, Reports: reports(opts),
 		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending, WriteDeadline: opts.WriteDeadline,
 	}
+	set.Username, set.Password = ownCredentials(g.Users())
 	if g.WriteDeadline > 0 {
 		set.WriteDeadline = g.WriteDeadline
 	}

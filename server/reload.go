@@ -92,6 +92,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	s.applyOptions(old, next, st)
 	export()
 	s.applyLinks(links)
+	s.closeStaleConnections(old, next)
 	for _, line := range changes.Lines {
 		s.log.Noticef("%s", line)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/link"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/netx"
@@ -29,8 +28,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
 		},
 		Authorize: func(user, password string) bool {
-			c := &s.getOpts().Cluster
-			return auth.SameUser(c.Username, c.Password, user, password)
+			return acceptsLink(s.getOpts().Cluster.Users(), user, password)
 		},
 	}, set), nil
 }
@@ -57,13 +55,14 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 	set := &route.Settings{
 		Network: network(opts),
 		Name:    c.Name, Host: c.Host, Port: c.Port, Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
-		Username: c.Username, Password: c.Password, AuthTimeout: seconds(c.AuthTimeout),
-		TLS: c.TLSConfig, TLSTimeout: seconds(c.TLSTimeout), KnownOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
+		AuthTimeout: seconds(c.AuthTimeout),
+		TLS:         c.TLSConfig, TLSTimeout: seconds(c.TLSTimeout), KnownOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
 		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, Reports: reports(opts),
 		Compression:  link.Compression{Mode: c.Compression, RTT: c.CompressionRTT},
 		PingInterval: cmp.Or(c.PingInterval, opts.PingInterval), PingMax: cmp.Or(c.MaxPingsOut, opts.MaxPingsOut), MaxControlLine: int(opts.MaxControlLine),
 		MaxPending: opts.MaxPending, WriteDeadline: cmp.Or(c.WriteDeadline, opts.WriteDeadline),
 	}
+	set.Username, set.Password = ownCredentials(c.Users())
 	if set.Compression.Mode == "" {
 		set.Compression.Mode = link.Accept
 	}

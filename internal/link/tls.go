@@ -2,8 +2,10 @@ package link
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net/url"
+	"time"
 )
 
 // errStranger refuses a valid certificate that belongs to no configured server.
@@ -25,12 +27,38 @@ func ServerTLS(cfg *tls.Config, known []*url.URL) *tls.Config {
 				return err
 			}
 		}
-		for _, u := range known {
-			if s.PeerCertificates[0].VerifyHostname(u.Hostname()) == nil {
-				return nil
-			}
-		}
-		return errStranger
+		return CheckKnown(s, known)
 	}
 	return cfg
+}
+
+// CheckKnown returns an error unless the peer's certificate names the host of one of the URLs.
+// With nil any certificate passes.
+func CheckKnown(s tls.ConnectionState, known []*url.URL) error {
+	if known == nil {
+		return nil
+	}
+	for _, u := range known {
+		if s.PeerCertificates[0].VerifyHostname(u.Hostname()) == nil {
+			return nil
+		}
+	}
+	return errStranger
+}
+
+// CheckIssuer verifies the certificate of a server that dialed at a past time against the current
+// authorities, nil for the system's. A certificate that has merely expired since then passes.
+func CheckIssuer(s tls.ConnectionState, authorities *x509.CertPool, dialed time.Time) error {
+	o := x509.VerifyOptions{
+		Roots: authorities, Intermediates: x509.NewCertPool(), CurrentTime: dialed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	for _, cert := range s.PeerCertificates[1:] {
+		o.Intermediates.AddCert(cert)
+	}
+	_, err := s.PeerCertificates[0].Verify(o)
+	if err != nil { // a renewed authority may be valid only from a later time
+		o.CurrentTime = time.Now()
+		_, err = s.PeerCertificates[0].Verify(o)
+	}
+	return err
 }

@@ -1,0 +1,42 @@
+package link
+
+import (
+	"net/url"
+	"sync"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// Credentials are the user and password of a route or gateway.
+type Credentials struct{ User, Password string }
+
+// CredentialsOf returns the credentials in a URL, which may have none.
+func CredentialsOf(u *url.URL) Credentials {
+	password, _ := u.User.Password()
+	return Credentials{u.User.Username(), password}
+}
+
+// Login remembers the credentials that a dialed connection has presented. The other server
+// closes a link once those no longer hold, so after a reload the link presents its new ones
+// in another CONNECT.
+type Login struct {
+	mu        sync.Mutex
+	sent      bool
+	presented Credentials
+}
+
+// Present sends the CONNECT that hello returns, unless the connection has presented the same
+// credentials last. hello runs under a lock, so that concurrent calls leave the newest
+// credentials in force.
+func (l *Login) Present(c *core.Conn, hello func() *protocol.LinkConnect) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := hello()
+	next := Credentials{h.User, h.Pass}
+	if l.sent && l.presented == next {
+		return
+	}
+	l.sent, l.presented = true, next
+	c.Send(h.Marshal())
+}
