@@ -112,8 +112,9 @@ func (f *findings) otherUsers(o *Options) {
 func (f *findings) clientTLS(o *Options) {
 	const remedy = "set TLSConfig, for example with GenTLSConfig"
 	if o.TLSConfig == nil {
-		f.refuse(o.TLS, "TLS", remedy)
-		f.refuse(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
+		// Programs written for the reference set these three alone and connect in plain text. [embedded.md]
+		f.warn(o.TLS, "TLS", remedy)
+		f.warn(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
 		f.refuse(o.TLSCaCert != "", "TLSCaCert", remedy)
 		f.refuse(o.TLSHandshakeFirst, "TLSHandshakeFirst", remedy)
 	}

@@ -154,8 +154,8 @@ func TestVerdictsOnFields(t *testing.T) {
 		o    Options
 		want verdict
 	}{
-		{"TLS", Options{TLS: true}, isRefused},
-		{"TLSCert", Options{TLSCert: "c.pem", TLSKey: "k.pem"}, isRefused},
+		{"TLS", Options{TLS: true}, isWarned},
+		{"TLSCert", Options{TLSCert: "c.pem", TLSKey: "k.pem"}, isWarned},
 		{"TLSCaCert", Options{TLSCaCert: "ca.pem"}, isRefused},
 		{"TLSHandshakeFirst", Options{TLSHandshakeFirst: true}, isRefused},
 		{"TLSVerify", Options{TLSVerify: true, TLSConfig: &tls.Config{}}, isRefused},
