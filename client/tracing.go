@@ -47,7 +47,7 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 		}
 		h.Dest = t.Dest
 	}
-	if h.Dest != "" && (!subject.ValidLiteral(h.Dest) || !c.mayTrace(h.Dest)) {
+	if h.Dest != "" && (len(h.Dest) > c.server.broker.MaxSubject() || !subject.ValidLiteral(h.Dest) || !c.mayTrace(h.Dest)) {
 		return
 	}
 	export := c.conn.AdmitExport(acc, p.Reply, &h)

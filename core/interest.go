@@ -91,7 +91,7 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 // takes part like any other subscription.
 func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
-	s.handler = h
+	s.handler = guarded(h)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (a *Account) Handle(subject, queue string, h MsgHandler) (*Subscription, er
 // HandlePrivate is like Handle, but the subscription is announced only to leafnodes.
 func (a *Account) HandlePrivate(subject string, h MsgHandler) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
-	s.handler, s.private = h, true
+	s.handler, s.private = guarded(h), true
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}

@@ -36,6 +36,9 @@ func (b *Broker) Outgrows(from, to []byte) bool {
 	return len(to) > len(from) && len(to) > b.MaxSubject()
 }
 
+// Broker returns the server that the account belongs to.
+func (a *Account) Broker() *Broker { return a.broker }
+
 // linkLimits are what the other server of a link accepts.
 type linkLimits struct {
 	lineBytes    atomic.Int64 // of the arguments of a control line

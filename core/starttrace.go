@@ -49,8 +49,8 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 		h.Dest = t.Dest
 	}
 	if h.Dest != "" || !h.External { // else nothing is published [O-2]
-		if !subject.ValidLiteral(h.Dest) {
-			log.Errorf("%s - %s", c, trace.LogInvalidDest(h.Dest))
+		if most := c.broker.MaxSubject(); len(h.Dest) > most || !subject.ValidLiteral(h.Dest) {
+			log.Errorf("%s - %s", c, trace.LogInvalidDest(h.Dest[:min(len(h.Dest), most)]))
 			return !h.Only
 		}
 		// A trace must not go to another cluster as a reply: a client could forge an

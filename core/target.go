@@ -147,7 +147,9 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 		} else {
 			refused = p.sendTraced(t, m)
 		}
-		delivered = delivered || refused == ""
+		// A consumer's message that is too large counts as lost on the way: it is redelivered up to
+		// max_deliver, and does not hold up those behind it.
+		delivered = delivered || refused == "" || refused == trace.NotDeliveredTooLarge && len(m.Deliver) > 0
 		if refused != "" {
 			p.dropRefused(m, refused, t.conn)
 		}

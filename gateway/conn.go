@@ -140,6 +140,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
 	c.conn.SetLink(formatWithoutOrigin, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
+	c.conn.SetPeerLimits(0, info.MaxControlLine)
 }
 
 // formatWithoutOrigin writes control lines of gateways: they do not know LMSG.

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -18,7 +19,7 @@ func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
 	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
-	if !subject.ValidLiteral(q.DeliverSubject) {
+	if !subject.ValidLiteral(q.DeliverSubject) || len(q.DeliverSubject) > r.engine.broker.MaxSubject() {
 		return api.ErrSnapshotDeliverSubjectInvalid
 	}
 	s, err := r.stream(2)
@@ -64,17 +65,23 @@ type snapshot struct {
 	client   []byte // the client's info, as JSON
 }
 
+// write writes the archive to the client.
+func (sn *snapshot) write() error {
+	if sn.verify {
+		if err := sn.contents.Verify(); err != nil {
+			return err
+		}
+	}
+	return backup.Write(sn.sender, &sn.contents)
+}
+
 // run sends the archive and publishes the completion advisory.
 func (sn *snapshot) run() {
 	s, acc := sn.stream, sn.stream.Env.Account
 	p := s.Env.Broker.NewPublisher(core.KindJetStream)
-	err := sn.sender.Send(p, acc, func() error {
-		if sn.verify {
-			if err := sn.contents.Verify(); err != nil {
-				return err
-			}
-		}
-		return backup.Write(sn.sender, &sn.contents)
+	err := sn.sender.Send(p, acc, func() (err error) {
+		failed := p.Guard("a snapshot of", s.Name, func() { err = sn.write() })
+		return cmp.Or(failed, err)
 	})
 	sn.engine.advise(p, acc, advisory.Prefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev advisory.Event) any {
 		e := &advisory.SnapshotEvent{Event: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}

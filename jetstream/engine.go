@@ -245,8 +245,10 @@ func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers
 	e.mu.Unlock()
 	t.setLimits(limits, tiers)
 	if fresh && started {
-		t.recover()
-		t.change.Unlock()
+		func() {
+			defer t.change.Unlock()
+			t.recover()
+		}()
 		t.resumeOrigins()
 	}
 	return nil

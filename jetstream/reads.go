@@ -66,7 +66,9 @@ func (e *Engine) enqueueRead(who callqueue.Caller, g *direct.Get) bool {
 func (e *Engine) serveReads() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.Work(func(g *direct.Get) {
-		g.Serve(p)
+		if err := p.Guard("a direct get of", g.Stream.Name, func() { g.Serve(p) }); err != nil {
+			g.Fail(p, err)
+		}
 		p.EndBatch()
 	})
 }

@@ -191,8 +191,17 @@ func (e *Engine) serveCalls() {
 	})
 }
 
-// handle looks up the call, runs it and replies. [J-7] [J-8]
+// handle serves the call. A panic fails this call only.
 func (r *request) handle() {
+	err := r.publish.Guard("JetStream API request", r.subject, r.serve)
+	if err != nil && r.call != nil && !r.responded {
+		// The guard has logged the panic, and logs another one.
+		_ = r.publish.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
+	}
+}
+
+// serve looks up the call, runs it and replies. [J-7] [J-8]
+func (r *request) serve() {
 	c := r.findCall()
 	if c == nil || !r.identify() {
 		return

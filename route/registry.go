@@ -57,6 +57,7 @@ func (c *Conn) setFormat(info *protocol.Info) {
 		style = formatWithoutOrigin
 	}
 	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level)
+	c.conn.SetPeerLimits(0, info.MaxControlLine)
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
 

@@ -3,10 +3,13 @@ package monitor
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
+
+	"github.com/midge-nats/midge/core"
 )
 
 // page returns the value to write as JSON, and the HTTP status. The status of an error is
@@ -36,6 +39,7 @@ func (m *Monitor) Handler(base string) http.Handler {
 	}
 	base = strings.Trim(base, "/")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer m.recoverRequest(w, r)
 		path, ok := below(base, r.URL.Path)
 		if !ok {
 			http.NotFound(w, r)
@@ -58,6 +62,19 @@ func (m *Monitor) Handler(base string) http.Handler {
 			http.NotFound(w, r)
 		}
 	})
+}
+
+// recoverRequest, when deferred, answers a request whose handler panics with an error.
+func (m *Monitor) recoverRequest(w http.ResponseWriter, r *http.Request) {
+	value := recover()
+	if value == nil {
+		return
+	}
+	if err, ok := value.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+		panic(value) // how a handler asks net/http to drop the connection
+	}
+	m.Broker.LogPanic("monitoring request", r.URL.Path, value)
+	http.Error(w, core.ErrInternal.Error(), http.StatusInternalServerError)
 }
 
 // below returns the part of a path after base, which neither begins nor ends with a slash.

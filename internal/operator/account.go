@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -88,19 +89,48 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 			problems = append(problems, fmt.Errorf("export of %q: invalid subject", e.Subject))
 			continue
 		}
+		err := m.checkLength(string(e.Subject))
+		if err == nil && e.Latency != nil {
+			err = m.checkLength(string(e.Latency.Results))
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("export of %.128q: %w", e.Subject, err))
+			continue
+		}
 		a.exports = append(a.exports, export{e, newExport(e)})
 	}
+	list := slices.DeleteFunc(mappings(c.Mappings), func(r subject.Mapping) bool {
+		err := m.checkLength(r.Source)
+		for _, d := range r.Dests {
+			err = cmp.Or(err, m.checkLength(d.Subject))
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("mapping of %.128q: %w", r.Source, err))
+		}
+		return err != nil
+	})
 	var err error
-	if a.mappings, err = subject.NewMappings(mappings(c.Mappings), m.cluster()); err != nil {
+	if a.mappings, err = subject.NewMappings(list, m.cluster()); err != nil {
 		problems = append(problems, err)
 	}
 	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {
+		if err := m.checkLength(string(t.Destination)); err != nil {
+			return a, append(problems, fmt.Errorf("trace destination: %w", err))
+		}
 		a.tracing = &core.Tracing{Dest: string(t.Destination), Sampling: t.Sampling}
 		if t.Sampling <= 0 || t.Sampling > 100 {
 			a.tracing.Sampling = 100 // [trace.md 2.7]
 		}
 	}
 	return a, problems
+}
+
+// checkLength refuses a subject of claims that is longer than a client could name.
+func (m *Manager) checkLength(subj string) error {
+	if most := m.Broker.MaxSubject(); len(subj) > most {
+		return fmt.Errorf("a subject of %d bytes is too long: max_control_line allows %d", len(subj), most)
+	}
+	return nil
 }
 
 func newExport(e *jwt.Export) *core.Export {

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -23,6 +24,10 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 			continue
 		}
 		remote, local := subjects(im)
+		if err := cmp.Or(m.checkLength(remote), m.checkLength(local)); err != nil {
+			problems = append(problems, fmt.Errorf("import of %.128q from %s: %w", remote, im.Account, err))
+			continue
+		}
 		x, ends, err := from.authorize(a.id, im, remote, now)
 		if err == nil && im.IsStream() {
 			var s *core.StreamImport

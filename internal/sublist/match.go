@@ -22,18 +22,15 @@ func (s *Sublist[T]) Match(subj []byte) *Result[T] {
 func (s *Sublist[T]) match(subj []byte) *Result[T] {
 	var buf [inlineLeaves]*leaf[T]
 	s.mu.RLock()
-	leaves := s.collectLocked(subj, buf[:0])
-	var r *Result[T]
-	switch len(leaves) {
+	defer s.mu.RUnlock()
+	switch leaves := s.collectLocked(subj, buf[:0]); len(leaves) {
 	case 0:
-		r = s.empty
+		return s.empty
 	case 1:
-		r = leaves[0].answer()
+		return leaves[0].answer()
 	default:
-		r = merge(leaves)
+		return merge(leaves)
 	}
-	s.mu.RUnlock()
-	return r
 }
 
 // HasInterest reports whether Match would find anybody. It allocates nothing
@@ -41,9 +38,8 @@ func (s *Sublist[T]) match(subj []byte) *Result[T] {
 func (s *Sublist[T]) HasInterest(subj []byte) bool {
 	var buf [inlineLeaves]*leaf[T]
 	s.mu.RLock()
-	found := len(s.collectLocked(subj, buf[:0])) > 0
-	s.mu.RUnlock()
-	return found
+	defer s.mu.RUnlock()
+	return len(s.collectLocked(subj, buf[:0])) > 0
 }
 
 // HasSubscription reports whether there is a subscription to exactly this subject in

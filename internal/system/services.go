@@ -60,7 +60,11 @@ func (s *System) sendAnswer(p *core.Publisher, r *request, bare bool, a answer) 
 	if !s.isAddressed(r) {
 		return
 	}
-	data, err := a(r)
+	var data any
+	var err error
+	if failed := p.Guard("system request", r.subject, func() { data, err = a(r) }); failed != nil {
+		err = failed
+	}
 	switch {
 	case errors.Is(err, errNoAnswer):
 		return

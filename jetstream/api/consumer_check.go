@@ -16,6 +16,7 @@ type ConsumerEnv struct {
 	MaxAckPending int  // of server and account, the smaller one
 	MaxBatch      int  // of a pull, of the server
 	Stays         bool // it is there without an inactive threshold, which an update does not add
+	MaxSubject    int  // bytes
 
 	pedantic bool // what would be corrected is refused instead
 }
@@ -31,8 +32,8 @@ const (
 )
 
 var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
-	fillConsumer, fillFromStream, checkConsumerNames, checkConsumerReplicas, checkWaits, checkFlowAck, checkBackOff, checkPush, checkPull,
-	checkAckLimit, checkDirect, checkFilters, checkStart, checkSampling, checkConsumerTexts, checkPriority,
+	checkConsumerSubjectSizes, fillConsumer, fillFromStream, checkConsumerNames, checkConsumerReplicas, checkWaits, checkFlowAck,
+	checkBackOff, checkPush, checkPull, checkAckLimit, checkDirect, checkFilters, checkStart, checkSampling, checkConsumerTexts, checkPriority,
 }
 
 // Prepare fills in defaults and checks the configuration in the order of the

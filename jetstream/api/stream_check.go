@@ -25,6 +25,7 @@ type StreamEnv struct {
 	Account      AccountLimits
 	MaxDuplicate time.Duration // of the server, 0 for the default
 	MaxPayload   int64
+	MaxSubject   int // bytes; 0 for a configuration that is stored already
 	// Origin finds another stream of the account, nil if there is none.
 	Origin func(name string) *StreamConfig
 
@@ -40,8 +41,8 @@ func errInvalid(format string, args ...any) *Error {
 type check func(c *StreamConfig, env *StreamEnv) *Error
 
 var streamChecks = []check{
-	checkStreamTexts, fillStream, checkReplicas, fillLimits, checkAges, checkFlags, checkCounter, checkDiscardPerSubject,
-	checkMarkers, checkSchedules, checkPersist, checkMirror, checkSources, checkCycles, checkSubjects, checkMaxBytes,
+	checkStreamTexts, checkStreamSubjectSizes, fillStream, checkReplicas, fillLimits, checkAges, checkFlags, checkCounter,
+	checkDiscardPerSubject, checkMarkers, checkSchedules, checkPersist, checkMirror, checkSources, checkCycles, checkSubjects, checkMaxBytes,
 	checkTransform, checkRePublish, checkPlacement,
 }
 

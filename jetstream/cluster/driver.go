@@ -161,6 +161,7 @@ func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 
 // call runs f on the goroutine of the groups and waits for it. f itself must not wait for anything.
 func (d *driver) call(f func()) error {
+	defer exitOnPanic()
 	d.busy.Lock()
 	if d.stopped {
 		d.busy.Unlock()

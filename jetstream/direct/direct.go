@@ -72,6 +72,9 @@ func (g *Get) parse(q *api.MsgGetRequest) string {
 	return ""
 }
 
+// Fail answers with an error of the server.
+func (g *Get) Fail(p *core.Publisher, err error) { g.status(p, "500 "+err.Error()) }
+
 func (g *Get) status(p *core.Publisher, line string) {
 	p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, []byte(api.HeaderVersion+" "+line+"\r\n\r\n"), nil)
 }

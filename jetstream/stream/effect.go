@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -156,7 +157,9 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
-		if subj, header, payload := s.republish.Apply(s.Name, e.record, e.seq); subj != nil {
+		if subj, header, payload := s.republish.Apply(s.Name, e.record, e.seq); s.Env.Broker.Outgrows(e.record.Subject, subj) {
+			s.countDropped(drops.SubjectTooLong, 1, e.record.Subject)
+		} else if subj != nil {
 			s.SendNow(subj, nil, nil, header, payload)
 		}
 	case e.kind == effectMessage:

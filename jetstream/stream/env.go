@@ -22,6 +22,8 @@ type Env struct {
 	Batches  *OpenBatches       // of all streams
 	Readers  *origin.Readers    // of the account's copies
 	Host     Host
+	// Halted is called, unless nil, when a panic has ended an unreplicated stream. It must not wait.
+	Halted func(s *Stream)
 }
 
 // Host is what streams need from their account: storage limits and direct gets.

@@ -211,6 +211,9 @@ func write(t testing.TB, name, text string) {
 // showLog shows what the server logged when the test has failed.
 func showLog(t testing.TB, srv Server) {
 	t.Helper()
+	if strings.Contains(srv.Log(), "Panic in ") {
+		t.Errorf("the server at %s has recovered from a panic", srv.Addr())
+	}
 	if t.Failed() {
 		t.Logf("log of the server at %s:\n%s", srv.Addr(), srv.Log())
 	}

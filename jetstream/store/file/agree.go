@@ -192,16 +192,16 @@ func (s *Store) Redo(applied uint64, changes []byte, seen func(m *store.Record))
 	if err := s.prepareFor(c.Next, int64(len(changes))); err != nil {
 		return errors.Join(err, s.rollback()) // it may have begun a segment
 	}
-	s.mu.Lock()
-	s.begin()
 	r := &redoer{recoverer: recoverer{s: s, report: &Recovery{}, trusted: true}, next: c.Next, seen: seen}
-	s.recovering = true
-	if ok = r.redoAll(&v); ok {
-		r.replayCommit(&c)
-		s.finishBatchLocked(applied)
-	}
-	s.recovering = false
-	s.mu.Unlock()
+	s.locked(func() {
+		s.begin()
+		s.recovering = true
+		if ok = r.redoAll(&v); ok {
+			r.replayCommit(&c)
+			s.finishBatchLocked(applied)
+		}
+		s.recovering = false
+	})
 	if err := s.writable(); !ok || err != nil {
 		if err == nil {
 			err = format.ErrChanges

@@ -111,13 +111,18 @@ func (s *Store) endLocked() position64 {
 	return s.checkpoint
 }
 
+// sealCheckpoint returns the checkpoint, where the log ends, and how many segments are in the trash.
+func (s *Store) sealCheckpoint() (b []byte, at position64, trash int, err error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	b, err = format.SealCheckpoint(s.encodeCheckpointLocked(), s.stream, s.opt.Cipher, s.opt.Key)
+	return b, s.endLocked(), len(s.trash), err
+}
+
 // writeCheckpoint puts the state on disk and gives up the files that only the
 // old checkpoint needed. REQUIRES: wmu, nothing staged, no active segment.
 func (s *Store) writeCheckpoint() error {
-	s.mu.RLock()
-	b, err := format.SealCheckpoint(s.encodeCheckpointLocked(), s.stream, s.opt.Cipher, s.opt.Key)
-	at, trash := s.endLocked(), len(s.trash)
-	s.mu.RUnlock()
+	b, at, trash, err := s.sealCheckpoint()
 	if err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}

@@ -69,12 +69,12 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 			return err
 		}
 	}
-	s.mu.Lock()
-	s.begin()
-	s.stageConsumersLocked()
-	s.finishBatchLocked(applied)
-	s.eraseStagedLocked()
-	s.mu.Unlock()
+	s.locked(func() {
+		s.begin()
+		s.stageConsumersLocked()
+		s.finishBatchLocked(applied)
+		s.eraseStagedLocked()
+	})
 	return s.writeBatch(s.batch.start, level)
 }
 

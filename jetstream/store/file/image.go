@@ -121,9 +121,8 @@ func (s *Store) RemoveGone(gone []byte) error {
 	if err := s.prepareToRemove(); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	err := s.removeGoneLocked(gone)
-	s.mu.Unlock()
+	var err error
+	s.locked(func() { err = s.removeGoneLocked(gone) })
 	if err != nil {
 		return errors.Join(err, s.rollback())
 	}

@@ -46,35 +46,18 @@ func (s *Store) cursor(f *store.Filter) *cursor {
 func (s *Store) nextHere(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	c := s.cursor(f)
 	for {
-		s.mu.RLock()
-		if s.closed {
-			s.mu.RUnlock()
-			return 0, store.ErrClosed
-		}
-		seq, g, off, err := s.nextLocked(c, from)
-		if i := s.lost.At(from); i < len(s.lost.Ranges) && !s.opt.Replicated {
-			if l := max(s.lost.Ranges[i].First, from); err == nil && l < seq || errors.Is(err, store.ErrNotFound) {
-				s.mu.RUnlock()
-				return l, store.ErrLost
+		seq, at, err := s.locateNext(c, from, into)
+		g, off := at.seg, at.off
+		if errors.Is(err, format.ErrIndex) {
+			if err = s.reindex(g); err == nil {
+				continue
 			}
 		}
 		if err != nil {
-			s.mu.RUnlock()
-			if errors.Is(err, format.ErrIndex) {
-				if err = s.reindex(g); err == nil {
-					continue
-				}
-			}
-			return 0, err
+			return seq, err
 		}
-		end := g.end
-		if g == s.active {
-			end = s.tail.off
-		}
-		done, err := s.loadTailLocked(g, off, into)
-		s.mu.RUnlock()
-		if !done {
-			err = s.loadWindow(c, g, off, end, f != nil, into)
+		if err = at.err; !at.loaded {
+			err = s.loadWindow(c, g, off, at.end, f != nil, into)
 		}
 		if err != nil || into.Seq != seq {
 			if err = s.judge(g, seq, off, err); err != nil {
@@ -87,6 +70,30 @@ func (s *Store) nextHere(f *store.Filter, from uint64, into *store.Record) (uint
 		}
 		from = seq + 1 // another subject with the same hash
 	}
+}
+
+// locateNext is like locate for the next message of a cursor. With an error seq is 0, unless the
+// message is lost.
+func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint64, at location, err error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.closed {
+		return 0, at, store.ErrClosed
+	}
+	seq, at.seg, at.off, err = s.nextLocked(c, from)
+	if i := s.lost.At(from); i < len(s.lost.Ranges) && !s.opt.Replicated {
+		if l := max(s.lost.Ranges[i].First, from); err == nil && l < seq || errors.Is(err, store.ErrNotFound) {
+			return l, at, store.ErrLost
+		}
+	}
+	if err != nil {
+		return 0, at, err
+	}
+	if at.end = at.seg.end; at.seg == s.active {
+		at.end = s.tail.off
+	}
+	at.loaded, at.err = s.loadTailLocked(at.seg, at.off, into)
+	return seq, at, nil
 }
 
 // loadWindow reads a message through the cursor's window, which moves along

@@ -20,9 +20,8 @@ import (
 // retryIndex runs a query under the read lock; when it meets a damaged index,
 // all indexes are checked and rebuilt and it runs once more.
 func (s *Store) retryIndex(query func() error) error {
-	s.mu.RLock()
-	err := query()
-	s.mu.RUnlock()
+	var err error
+	s.readLocked(func() { err = query() })
 	if !errors.Is(err, format.ErrIndex) {
 		return err
 	}

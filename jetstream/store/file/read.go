@@ -18,10 +18,9 @@ const firstRead = 1024
 // loadHere reads one message from this server.
 func (s *Store) loadHere(seq uint64, into *store.Record) error {
 	for {
-		s.mu.RLock()
-		g, off, err := s.whereLocked(seq)
+		at, err := s.locate(seq, into)
+		g, off := at.seg, at.off
 		if err != nil {
-			s.mu.RUnlock()
 			if g != nil && errors.Is(err, format.ErrIndex) {
 				if err = s.reindex(g); err == nil {
 					continue
@@ -29,9 +28,7 @@ func (s *Store) loadHere(seq uint64, into *store.Record) error {
 			}
 			return err
 		}
-		done, err := s.loadTailLocked(g, off, into)
-		s.mu.RUnlock()
-		if !done {
+		if err = at.err; !at.loaded {
 			err = s.loadDisk(g, off, into)
 		}
 		if err == nil && into.Seq == seq {
@@ -41,6 +38,25 @@ func (s *Store) loadHere(seq uint64, into *store.Record) error {
 			return err
 		}
 	}
+}
+
+// location is where a message is stored.
+type location struct {
+	seg    *segment
+	off    int64
+	end    int64 // of what is written of seg; set by locateNext
+	loaded bool  // it was still in memory, and has been read with the result err
+	err    error
+}
+
+// locate finds a message, and reads it if it is still in memory.
+func (s *Store) locate(seq uint64, into *store.Record) (at location, err error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if at.seg, at.off, err = s.whereLocked(seq); err == nil {
+		at.loaded, at.err = s.loadTailLocked(at.seg, at.off, into)
+	}
+	return at, err
 }
 
 // whereLocked returns a live message, or why there is none.

@@ -341,12 +341,13 @@ func (s *Store) crowdedLocked(keep uint64) bool {
 func (s *Store) SetLimits(l store.Limits) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	s.mu.Lock()
-	old := s.limits
-	s.limits = l
-	lower := s.limits.Exceeded(s.totals) ||
-		l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.crowdedLocked(uint64(l.MaxMsgsPerSubject))
-	s.mu.Unlock()
+	var lower bool
+	s.locked(func() {
+		old := s.limits
+		s.limits = l
+		lower = s.limits.Exceeded(s.totals) ||
+			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.crowdedLocked(uint64(l.MaxMsgsPerSubject))
+	})
 	if !lower || s.totals.Messages == 0 {
 		return nil
 	}

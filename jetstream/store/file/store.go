@@ -242,6 +242,23 @@ func (s *Store) breaks(err error) error {
 	return err
 }
 
+// Abandon makes the store write nothing more, not even when it is closed: what is staged or in
+// memory cannot be trusted. Opening it again finds the last commit.
+func (s *Store) Abandon(why error) { s.broken.Store(&why) }
+
+// locked calls f with mu held, and readLocked with mu held for reading. A panic in f releases it.
+func (s *Store) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *Store) readLocked(f func()) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	f()
+}
+
 // Close implements store.Stream. After a failed commit it leaves the disk as it
 // is: what is there is for recovery to judge. That is an error only if more was
 // staged since.
