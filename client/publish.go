@@ -95,12 +95,13 @@ func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
 }
 
 // reservedSubject reports whether no client may publish to a subject, and has a
-// quick answer for nearly all of them. [P-20]
+// quick answer for nearly all of them. [P-20] [P-32]
 func (c *Conn) reservedSubject(s []byte) bool {
-	if len(s) < 5 || s[0] != '_' && s[0] != '$' {
+	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false
 	}
-	return protocol.ForGateways(s) || hasPrefix(s, protocol.GroupPrefix) && c.conn.Account() != c.server.system()
+	acc := c.conn.Account()
+	return protocol.ForGateways(s) || hasPrefix(s, protocol.GroupPrefix) && acc != c.server.system() || acc.ForServersOnly(s)
 }
 
 // reservedReply reports whether a reply subject is reserved.

@@ -27,6 +27,7 @@ type Account struct {
 	subs       *sublist.Sublist[*Subscription]
 	replyToken token.Token // of the answers to its services, which come to this server
 
+	system        atomic.Bool
 	display       atomic.Pointer[string] // nil when the name serves
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]

@@ -14,6 +14,9 @@ func (p *Publisher) findReceivers() bool {
 	if p.broker.protocolLog.Load() != nil || p.conn.mappedReplies.Any() || p.conn.tracksReplies.Load() || gatewayreply.Is(b.subject) {
 		return false
 	}
+	if !b.account.acc.isPlain(b.subject) {
+		return false
+	}
 	r := p.match(b.account.acc, b.subject)
 	if len(r.Queues) > 0 && !b.plain {
 		return false

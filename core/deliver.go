@@ -19,12 +19,21 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 			c.reportAnswerTime(t, m)
 		}
 	}
+	reserved := mayBeReserved(m.Subject)
+	if reserved && !p.admitReserved(m) {
+		return m.intent != intentPeer // or a consumer would retry for ever
+	}
 	dropped := p.dropped
 	if done, delivered := p.forwardReply(m); done {
 		if !delivered && p.dropped == dropped {
 			p.Drop(m, drops.LinkDown, nil) // to the cluster that asked
 		}
 		return delivered
+	}
+	if reserved {
+		if prefix := m.Account.privatePrefix(m.Subject); prefix != "" {
+			return p.publishPrivate(m, prefix)
+		}
 	}
 	r := p.match(m.Account, m.Subject)
 	first, served := len(p.links), len(p.servedQueues)

@@ -38,6 +38,8 @@ type Msg struct {
 	// Trace is nil unless this message is traced.
 	Trace *trace.Recorder
 
+	intent Intent // limits the reserved subjects that the message reaches
+
 	// Set by imports: the import that pushed the frame, the first one of a chain
 	// with the original message, the trace destination if it is not the recorder's,
 	// and whether the message is imported already: stream imports skip it then.

@@ -127,7 +127,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 		p.Drop(m, drops.ImportChain, nil)
 		return false
 	}
-	n.Account, n.From, n.importedBy, n.imported = im.From, m.From, im, true
+	n.Account, n.From, n.intent, n.importedBy, n.imported = im.From, m.From, m.intent, im, true
 	if n.firstImport, n.request = m.firstImport, m.request; n.firstImport == nil {
 		n.firstImport, n.request = im, m
 	}

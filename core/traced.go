@@ -110,25 +110,36 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 	p.PublishInternal(acc, p.destScratch, nil, header, body)
 }
 
-// PublishInternal publishes a message as the account itself. The slices are borrowed for the call,
-// and handlers may publish on p meanwhile.
+// PublishInternal publishes a message as the account itself, with IntentOutput. The slices are
+// borrowed for the call, and handlers may publish on p meanwhile.
 func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payload []byte) bool {
-	return p.publishOwn(KindAccount, acc, subject, reply, nil, header, payload)
+	return p.PublishInternalFor(IntentOutput, acc, subject, reply, header, payload)
 }
 
-// PublishAs publishes a message with the publisher's own kind. deliver is the subject shown to
-// subscribers, nil if it is the same. The slices are borrowed for the call, and handlers may
-// publish on p meanwhile.
+// PublishInternalFor is PublishInternal with another intent.
+func (p *Publisher) PublishInternalFor(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
+	return p.publishOwn(KindAccount, intent, acc, subject, reply, nil, header, payload)
+}
+
+// PublishAs publishes a message with the publisher's own kind and IntentOutput. deliver is the
+// subject shown to subscribers, nil if it is the same. The slices are borrowed for the call, and
+// handlers may publish on p meanwhile.
 func (p *Publisher) PublishAs(acc *Account, subject, reply, deliver, header, payload []byte) bool {
-	return p.publishOwn(p.kind, acc, subject, reply, deliver, header, payload)
+	return p.publishOwn(p.kind, IntentOutput, acc, subject, reply, deliver, header, payload)
 }
 
-func (p *Publisher) publishOwn(from Kind, acc *Account, subject, reply, deliver, header, payload []byte) bool {
+// PublishFor is PublishAs with another intent.
+func (p *Publisher) PublishFor(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
+	return p.publishOwn(p.kind, intent, acc, subject, reply, nil, header, payload)
+}
+
+func (p *Publisher) publishOwn(from Kind, intent Intent, acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	m := p.Push()
 	if m == nil {
 		return false
 	}
 	m.From, m.Account, m.Subject, m.Reply, m.Deliver = from, acc, subject, reply, deliver
+	m.intent = intent
 	m.setWire(header, payload)
 	p.logInternal(m)
 	delivered := p.Publish(m)

@@ -178,10 +178,10 @@ func (l *lane) end() {
 func (l *lane) carry(to *bench, m *core.Msg, subj string) {
 	reply, deliver, header, payload := string(m.Reply), string(m.Deliver), string(m.Header()), string(m.Payload())
 	l.add(func(p *core.Publisher) {
-		var shown []byte
-		if deliver != "" {
-			shown = []byte(deliver)
+		if deliver == "" { // it may be a request, which a link carries too
+			p.PublishFor(core.IntentServer, to.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
+			return
 		}
-		p.PublishAs(to.account, []byte(subj), []byte(reply), shown, []byte(header), []byte(payload))
+		p.PublishAs(to.account, []byte(subj), []byte(reply), []byte(deliver), []byte(header), []byte(payload))
 	})
 }

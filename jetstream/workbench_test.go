@@ -215,7 +215,7 @@ func (in *inboxOf) poll() (message, bool) {
 
 // send publishes a message. It is on its way when send returns.
 func (b *bench) send(subj, reply, header string, payload []byte) bool {
-	ok := b.publish.PublishAs(b.account, []byte(subj), []byte(reply), nil, []byte(header), payload)
+	ok := b.publish.PublishFor(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), payload)
 	b.publish.EndBatch()
 	return ok
 }

@@ -24,11 +24,14 @@ type Conn struct {
 	dialer     *dialer    // of the remote, whose goroutine is the read loop
 
 	// Set on registration and immutable from then on.
-	account  *core.Account
-	cluster  string // of the other server
-	origin   []byte // the same, for messages
-	foreign  string // the account that it is bound to on the other server
-	isolated bool   // gets no interest of other leafnodes
+	account *core.Account
+	cluster string // of the other server
+	origin  []byte // the same, for messages
+	foreign string // the account that it is bound to on the other server
+	// extendsDomain is set for a link of the system account within one JetStream domain: the other
+	// server sends API requests on behalf of all accounts.
+	extendsDomain bool
+	isolated      bool // gets no interest of other leafnodes
 
 	// Owned by the read loop.
 	core.Operations

@@ -17,10 +17,11 @@ var (
 // sent to the other server, by the domains of the two. [L-23]
 func (c *Conn) domainDenials(acc *core.Account, domain string) (both, sending []string) {
 	own, system := c.manager.deps.Info(), c.manager.deps.System()
+	differ := own.Domain != domain || !own.JetStream && own.Domain == "" || system == nil
+	c.extendsDomain = acc == system && !differ
 	if _, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok {
 		return nil, nil
 	}
-	differ := own.Domain != domain || !own.JetStream && own.Domain == "" || system == nil
 	switch {
 	case acc == system && differ:
 		c.log().Noticef("%s - JetStream not extended, domains differ", c.conn)

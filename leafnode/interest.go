@@ -102,8 +102,11 @@ func (c *Conn) EachSentInterest(f func(i link.Interest, n int32)) {
 }
 
 // mayNotSubscribe reports whether an interest is not sent: what a spoke may not
-// subscribe to. [leafnode.md 7.2]
+// subscribe to, and replication, in which leafnodes take no part. [leafnode.md 7.2] [P-32]
 func (c *Conn) mayNotSubscribe(i link.Interest) bool {
+	if strings.HasPrefix(i.Subject, core.ReplicationPrefix) {
+		return true
+	}
 	return c.Spoke() && !isServerSubject(i.Subject) && !maySubscribe(c.permissions.Load(), i.Subject, i.Queue)
 }
 

@@ -19,6 +19,8 @@ var (
 	ackPrefix     = []byte(protocol.AckPrefix)
 )
 
+var apiPrefix = []byte(protocol.StreamPrefix + "API.")
+
 // handleMessage takes a message of the other server.
 func (c *Conn) handleMessage(p *protocol.Parser) error {
 	if !c.registered {
@@ -35,7 +37,8 @@ func (c *Conn) StartTrace(m *core.Msg, _ *protocol.Parser) (process bool) {
 // Admit reports whether a message is published here; the error ends the connection.
 func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) {
 	m.Origin = c.origin
-	if c.account != c.manager.deps.System() && (len(m.Reply) > 0 || !c.Spoke()) {
+	system := c.account == c.manager.deps.System()
+	if !system && (len(m.Reply) > 0 || !c.Spoke()) {
 		// Links of the system account are trusted, and a hub knows its accounts: messages that it
 		// forwards without a reply keep their sender, as on the reference. [L-30]
 		c.requesters.correctAccount(m)
@@ -44,6 +47,9 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		lost := c.applyMappings(m)
 		if lost {
 			c.conn.Publisher().Drop(m, drops.Mapping, nil)
+		}
+		if system && !c.extendsDomain && bytes.HasPrefix(m.Subject, apiPrefix) { // [P-32]
+			c.requesters.correctAccount(m)
 		}
 		return !lost, nil
 	}

@@ -186,7 +186,7 @@ func (k *Asker) exchange(acc *core.Account, header, payload []byte) ([]byte, err
 		delete(k.waiting, reply)
 	}()
 	p := k.Broker.NewPublisher(core.KindSystem)
-	sent := p.PublishInternal(acc, []byte(auth.CalloutSubject), []byte(reply), header, payload)
+	sent := p.PublishInternalFor(core.IntentServer, acc, []byte(auth.CalloutSubject), []byte(reply), header, payload)
 	p.EndBatch()
 	if !sent {
 		return nil, errNobody

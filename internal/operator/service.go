@@ -195,7 +195,7 @@ func (s *Service) loop() {
 // compareTokens asks other servers for the tokens that this one lacks.
 func (s *Service) compareTokens(p *core.Publisher) {
 	hash := s.dir.Hash()
-	p.PublishInternal(s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
+	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
 }
 
 // handleReply takes answers to this server's own requests.
@@ -234,7 +234,7 @@ func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 		delete(s.waiting, reply)
 	}()
 	p := s.broker.NewPublisher(core.KindSystem)
-	p.PublishInternal(s.account, []byte(accountPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
+	p.PublishInternalFor(core.IntentServer, s.account, []byte(accountPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
 	p.EndBatch()
 	select {
 	case token := <-ch:

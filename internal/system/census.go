@@ -87,7 +87,7 @@ func (s *System) askAllConns(p *core.Publisher) {
 
 // askConns asks the other servers for an account's connections.
 func (s *System) askConns(p *core.Publisher, acc *core.Account) {
-	p.PublishInternal(s.account, []byte("$SYS.REQ.ACCOUNT."+acc.Name()+".CONNS"), []byte(s.connsInbox()), nil, nil)
+	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.ACCOUNT."+acc.Name()+".CONNS"), []byte(s.connsInbox()), nil, nil)
 }
 
 // connsInbox returns the subject of their answers.

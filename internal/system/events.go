@@ -106,7 +106,7 @@ func (s *System) Refused(acc *core.Account, c *core.Conn) {
 	const subject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR"
 	if acc.HasInterest([]byte(subject)) {
 		s.jobs.Push(func(p *core.Publisher) {
-			s.send(p, acc, subject, "", nil, s.disconnect(c, protocol.AuthenticationFailure))
+			s.sendEvent(p, acc, subject, s.disconnect(c, protocol.AuthenticationFailure))
 		})
 	}
 }

@@ -134,5 +134,5 @@ func (s *System) sendStatsz(p *core.Publisher) {
 	if c := s.server.Claim(); c != nil && s.meeting.Load() {
 		body["claim"] = c
 	}
-	s.send(p, s.account, subject, "", nil, body)
+	s.sendEvent(p, s.account, subject, body)
 }

@@ -99,7 +99,7 @@ func (s *System) countAll(p *core.Publisher, i *interestOf, inbox, reply string)
 		return
 	}
 	which := s.counts.begin(inbox, c)
-	p.PublishInternal(s.account, []byte(ownSubscribers), []byte(which), nil, question)
+	p.PublishInternalFor(core.IntentServer, s.account, []byte(ownSubscribers), []byte(which), nil, question)
 	time.AfterFunc(countPatience, func() {
 		s.jobs.Push(func(p *core.Publisher) {
 			if c := s.counts.end(which); c != nil {

@@ -46,7 +46,7 @@ func (v *Survey) Ask(pages map[string]any) error {
 	}
 	v.system.jobs.Push(func(p *core.Publisher) {
 		for page, q := range questions {
-			p.PublishInternal(v.system.account, []byte("$SYS.REQ.SERVER.PING."+page), []byte(v.inbox+page), nil, q)
+			p.PublishInternalFor(core.IntentServer, v.system.account, []byte("$SYS.REQ.SERVER.PING."+page), []byte(v.inbox+page), nil, q)
 		}
 	})
 	return nil

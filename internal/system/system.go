@@ -66,6 +66,7 @@ const maxJobs = 64 << 10
 
 // New makes the system side of a server. id is the server's public key.
 func New(b *core.Broker, account *core.Account, m *monitor.Monitor, server Server, id string) *System {
+	account.MarkSystem()
 	return &System{
 		broker: b, account: account, monitor: m, server: server, id: id,
 		jobs: queue.New[job](maxJobs), stop: make(chan struct{}), done: make(chan struct{}),
@@ -144,14 +145,24 @@ func (s *System) publish(subject string, make func() any) {
 	if !s.listening(subject) {
 		return
 	}
-	s.jobs.Push(func(p *core.Publisher) { s.send(p, s.account, subject, "", nil, make()) })
+	s.jobs.Push(func(p *core.Publisher) { s.sendEvent(p, s.account, subject, make()) })
 }
 
 // listening reports whether there is interest in a subject.
 func (s *System) listening(subject string) bool { return s.account.HasInterest([]byte(subject)) }
 
-// send publishes a body as JSON.
+// sendEvent publishes a body as JSON, to one of the server's own subjects.
+func (s *System) sendEvent(p *core.Publisher, acc *core.Account, subject string, body any) {
+	s.sendJSON(p, core.IntentServer, acc, subject, "", nil, body)
+}
+
+// send publishes a body as JSON, to a subject that a user may have chosen. accept lists the
+// encodings that the receiver reads.
 func (s *System) send(p *core.Publisher, acc *core.Account, subject, accept string, header []byte, body any) {
+	s.sendJSON(p, core.IntentOutput, acc, subject, accept, header, body)
+}
+
+func (s *System) sendJSON(p *core.Publisher, intent core.Intent, acc *core.Account, subject, accept string, header []byte, body any) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		s.broker.Log().Errorf("Encode %s: %v", subject, err)
@@ -160,7 +171,7 @@ func (s *System) send(p *core.Publisher, acc *core.Account, subject, accept stri
 	if accept != "" {
 		header, text = trace.Compress(accept, text)
 	}
-	p.PublishInternal(acc, []byte(subject), nil, header, text)
+	p.PublishInternalFor(intent, acc, []byte(subject), nil, header, text)
 }
 
 // serverBlock returns the block that identifies this server in its messages. [M-16]

@@ -57,7 +57,7 @@ func (r *Repeater) repeat(m Message) {
 		default:
 		}
 		p := r.Broker.NewPublisher(core.KindJetStream)
-		p.PublishAs(r.System, []byte(m.Subject), reply, nil, m.Header, m.Payload)
+		p.PublishFor(core.IntentServer, r.System, []byte(m.Subject), reply, m.Header, m.Payload)
 		p.EndBatch()
 		if n == maxRepeats {
 			return

@@ -157,7 +157,7 @@ func (o *Origin) sendCall(call string, reply, body []byte) bool {
 		}
 		header = append(header, "\r\n\r\n"...)
 	}
-	return o.stream.SendNow(to, reply, nil, header, body)
+	return o.stream.SendFor(core.IntentSourcing, to, reply, header, body)
 }
 
 // endCall stops waiting for an answer.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/consumer"
@@ -73,7 +74,7 @@ func (o *Origin) answerFlowControl(reply []byte) {
 	case !o.durable:
 		o.stream.AfterTurn(func(err error) {
 			if err == nil {
-				o.stream.SendNow(reply, nil, nil, nil, nil)
+				o.stream.SendFor(core.IntentFlowControl, reply, nil, nil, nil)
 			}
 		})
 		return
@@ -84,7 +85,7 @@ func (o *Origin) answerFlowControl(reply []byte) {
 	o.stream.RequireCommit()
 	o.stream.AfterTurn(func(err error) {
 		if err == nil {
-			o.stream.SendNow(reply, nil, nil, header, nil)
+			o.stream.SendFor(core.IntentFlowControl, reply, nil, header, nil)
 		}
 	})
 }

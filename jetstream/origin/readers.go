@@ -262,7 +262,7 @@ func (r *Readers) sendCall(e *reader, what string) {
 	}
 	e.sub, e.answer = sub, answer
 	to := apiSubject(r.account, e.API, "CONSUMER."+what+"."+e.Stream+"."+e.Name)
-	if !r.publish.PublishAs(r.account, to, []byte(reply), nil, nil, nil) {
+	if !r.publish.PublishFor(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
 		r.endCall(e)
 	}
 }

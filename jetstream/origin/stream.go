@@ -33,8 +33,8 @@ type Stream interface {
 	// AfterTurn calls fn at the end of this turn, with the result of the commit if there was one.
 	AfterTurn(fn func(err error))
 
-	// SendNow publishes a message and reports whether anybody gets it.
-	SendNow(to, reply, shown, header, payload []byte) bool
+	// SendFor publishes a message at once and reports whether anybody gets it.
+	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
 	// ReceiveFrom queues a message from the origin for o.Handle, in the stream's next turn. shown is
 	// the message's subject.
 	ReceiveFrom(o *Origin, attempt string, answer bool, shown []byte, m *core.Msg) bool

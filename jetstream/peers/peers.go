@@ -7,7 +7,8 @@
 //	$SYS._STREAMS.<server>.CALL     one server asks another, or hands over a call of the API
 //	$SYS._STREAMS.<server>.ANSWER   the answer to a call
 //
-// <server> is a hash of the server's name. Only messages from other servers are accepted.
+// <server> is a hash of the server's name. Package core keeps these subjects from clients and
+// leafnodes. [P-32]
 package peers
 
 import (
@@ -27,7 +28,7 @@ import (
 )
 
 const (
-	prefix = "$SYS._STREAMS."
+	prefix = core.ReplicationPrefix
 	// All is the subject for each server's announcement.
 	All = prefix + "ALL"
 	// Use is the subject for what accounts have stored on a server.
@@ -158,7 +159,7 @@ func (p *Peers) Close() {
 // subscribe passes what other servers send to a subject to handle.
 func (p *Peers) subscribe(subject string, handle func(from *core.Publisher, payload []byte) error) error {
 	sub, err := p.opt.System.Handle(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		if !m.From.IsRoute() && !m.From.IsGateway() {
+		if !m.From.IsLink() { // this server's own announcement
 			return true
 		}
 		if err := handle(from, bytes.Clone(m.Payload())); err != nil {
@@ -179,7 +180,7 @@ func (p *Peers) sendAll() {
 	for range p.outbox.Ready() {
 		batch = p.outbox.PopAll(batch)
 		for _, o := range batch {
-			pub.PublishAs(p.opt.System, []byte(o.subject), nil, nil, nil, o.payload)
+			pub.PublishFor(core.IntentServer, p.opt.System, []byte(o.subject), nil, nil, o.payload)
 		}
 		pub.EndBatch()
 	}
@@ -188,7 +189,7 @@ func (p *Peers) sendAll() {
 // SendGroups sends a message of this server's groups to another server's, at once: a publish waits
 // for it. One goroutine at a time may call it.
 func (p *Peers) SendGroups(server string, message []byte) {
-	p.groupPublisher.PublishAs(p.opt.System, []byte(subjectOf(server, groups)), nil, nil, nil, message)
+	p.groupPublisher.PublishFor(core.IntentServer, p.opt.System, []byte(subjectOf(server, groups)), nil, nil, message)
 	p.groupPublisher.EndBatch()
 }
 

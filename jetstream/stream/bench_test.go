@@ -179,7 +179,7 @@ func (b *bench) delivered() []string { return slices.Sorted(maps.Keys(b.acks)) }
 
 // publish sends a message of the client's.
 func (b *bench) publish(subj, reply, header, payload string) {
-	b.client.PublishAs(b.account, []byte(subj), []byte(reply), nil, []byte(header), []byte(payload))
+	b.client.PublishFor(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
 }
 
 // call has something done on the stream's goroutine, as an API call does.

@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/entry"
 )
@@ -22,7 +23,12 @@ func (s *Stream) isAhead() bool {
 	return s.isShared() && (s.changed || len(s.notes) > 0 || s.agreed < s.index || s.appended < len(s.recs))
 }
 
-// SendNow implements origin.Stream. deliver is the subject shown where it differs, nil otherwise.
+// SendFor implements origin.Stream.
+func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte) bool {
+	return s.publisher.PublishFor(intent, s.Env.Account, subj, reply, header, payload)
+}
+
+// SendNow publishes a message at once. deliver is the subject shown where it differs, nil otherwise.
 func (s *Stream) SendNow(subj, reply, deliver, header, payload []byte) bool {
 	return s.publisher.PublishAs(s.Env.Account, subj, reply, deliver, header, payload)
 }

@@ -1,0 +1,100 @@
+package core
+
+import (
+	"slices"
+	"testing"
+)
+
+// Each of the server's own messages reaches only the reserved subjects that its intent needs,
+// also behind a gateway's reply prefix. [P-31]
+func TestOwnMessagesReachByIntent(t *testing.T) {
+	all := []Intent{IntentOutput, IntentFlowControl, IntentSourcing, IntentServer}
+	server := []Intent{IntentServer}
+	for _, c := range []struct {
+		subject string
+		system  bool
+		want    []Intent
+	}{
+		{"orders.new", false, all},
+		{"_INBOX.a.b", false, all},
+		{"$KV.bucket.key", false, all},
+		{"$JS.EVENT.ADVISORY.API", false, all},
+		{"$JS.M.abc", false, all},
+		{"$JSC.R.abc", false, all},
+		{"$JS.hub.API.$KV.bucket.key", false, all},
+		{"$SYS.SERVER.x.STATSZ", false, all},
+		{"$SYS._INBOX.abc.1", true, all},
+		{"$JS.API.INFO", false, server},
+		{"$JS.API.STREAM.DELETE.S", false, server},
+		{"$JS.hub.API.STREAM.PURGE.S", false, server},
+		{"$JS.API.CONSUMER.MSG.NEXT.S.C", false, server},
+		{"$JS.API.DIRECT.GET.S", false, server},
+		{"$JS.API.DIRECT.GET.S.CONSUMER.CREATE.T", false, server},
+		{"$JS.ACK.S.C.1.1.1.1.0", false, server},
+		{"$JS.SNAPSHOT.RESTORE.S.abc", false, server},
+		{"$SYS.REQ.USER.AUTH", false, server},
+		{"$SYS.REQ.SERVER.x.RELOAD", true, server},
+		{"$SYS.ACCOUNT.A.CLAIMS.UPDATE", true, server},
+		{"$SYS.DEBUG.SUBSCRIBERS", true, server},
+		{"$SYS.SERVER.x.SHUTDOWN", true, server},
+		{"$SYS._STREAMS.x.CALL", true, server},
+		{"$JS.API.CONSUMER.CREATE.S", false, []Intent{IntentSourcing, IntentServer}},
+		{"$JS.hub.API.CONSUMER.RESET.S.C", false, []Intent{IntentSourcing, IntentServer}},
+		{"$JS.FC.S.C.abcd", false, []Intent{IntentFlowControl, IntentServer}},
+		{"$JS.SNAPSHOT.ACK.S.x.1.1", false, []Intent{IntentFlowControl, IntentServer}},
+	} {
+		b := newBench(t)
+		acc, p := b.broker.Account("A"), b.broker.NewPublisher(KindJetStream)
+		if c.system {
+			acc.MarkSystem()
+		}
+		arrived := false
+		if _, err := acc.Handle(c.subject, "", func(*Publisher, *Subscription, *Msg) bool { arrived = true; return true }); err != nil {
+			t.Fatal(err)
+		}
+		var got []Intent
+		for _, intent := range all {
+			arrived = false
+			if p.PublishFor(intent, acc, []byte(c.subject), nil, nil, nil); arrived {
+				got = append(got, intent)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s is reached by %v, want %v", c.subject, got, c.want)
+		}
+		if n := lost(acc)["publish_denied"]; int(n) != len(all)-len(c.want) {
+			t.Errorf("%s: %d messages are counted as denied", c.subject, n)
+		}
+		const gateway = "_GR_.cccccc.ssssss."
+		if acc.classify([]byte(gateway+gateway+c.subject)) != acc.classify([]byte(c.subject)) {
+			t.Errorf("%s has another class as the reply of a gateway", c.subject)
+		}
+	}
+}
+
+// Replication is taken from routes and gateways only, and servers' events from no client. [P-32]
+func TestServerTrafficBySender(t *testing.T) {
+	links := []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke}
+	for subject, want := range map[string][]Kind{
+		"$SYS._STREAMS.x.CALL":        {KindRoute, KindGateway},
+		"$SYS.SERVER.x.STATSZ":        links,
+		"$SYS.SERVER.ACCOUNT.A.CONNS": links,
+		"$SYS._INBOX.x.CONNS":         links,
+		"$SYS.LATENCY.M2.x":           links,
+		"$SYS.REQ.SERVER.PING":        append([]Kind{KindClient}, links...),
+	} {
+		b := newBench(t)
+		acc := b.broker.Account("SYS")
+		acc.MarkSystem()
+		var got []Kind
+		if _, err := acc.Handle(subject, "", func(_ *Publisher, _ *Subscription, m *Msg) bool { got = append(got, m.From); return true }); err != nil {
+			t.Fatal(err)
+		}
+		for _, kind := range append([]Kind{KindClient}, links...) {
+			b.join(kind, "SYS").pub(subject, "")
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s is taken from %v, want %v", subject, got, want)
+		}
+	}
+}

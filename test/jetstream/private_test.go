@@ -1,0 +1,164 @@
+package jetstream_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+const tenantSecret = "card 4111"
+
+// startWithSystemLeafnodes starts four servers, one of them behind a gateway, whose system account
+// takes leafnodes and exports everything to the account WATCH.
+func startWithSystemLeafnodes(t *testing.T) *sharedCluster {
+	s := startSharing(t, 4, 1, `leafnodes { listen: "127.0.0.1:-1" }
+		accounts {
+			A { jetstream: enabled, users: [{user: a, password: a}] }
+			SYS { users: [{user: sys, password: sys}], exports: [{stream: ">"}] }
+			WATCH { users: [{user: watch, password: watch}], imports: [{stream: {account: SYS, subject: ">"}, prefix: sys}] }
+		}`)
+	must[jetstream.Stream](t)(s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "PAY", Replicas: 3}))
+	s.leaderOf("PAY", 3)
+	return s
+}
+
+// systemLeafnode connects to a server as a leafnode of the system account, with a domain of its own.
+func systemLeafnode(t *testing.T, srv harness.Server, name string) *harness.Wire {
+	w := harness.OpenLeaf(t, srv)
+	w.Send(t, fmt.Sprintf(`CONNECT {"user":"sys","pass":"sys","headers":true,"name":%q,"cluster":%[1]q,"domain":"edge"}|`, name))
+	w.Alive(t)
+	return w
+}
+
+// No client or leafnode of the system account receives a tenant's messages, whether servers replicate
+// them or answer with them, and whatever it subscribes to. [P-32]
+func TestSystemUsersHearNoServerTraffic(t *testing.T) {
+	t.Parallel()
+	s := startWithSystemLeafnodes(t)
+	heard := make(chan *nats.Msg, 1<<16)
+	var clients []*nats.Conn
+	var leafnodes []*harness.Wire
+	for i, srv := range s.servers {
+		sys, watch := harness.Connect(t, srv, nats.UserInfo("sys", "sys")), harness.Connect(t, srv, nats.UserInfo("watch", "watch"))
+		leaf := systemLeafnode(t, srv, fmt.Sprint("leaf", i))
+		for _, pattern := range []string{">", "$SYS.>", core.ReplicationPrefix + ">", core.ReplicationPrefix + "*.GROUPS", "$JS.API.>", "_R_.>"} {
+			must[*nats.Subscription](t)(sys.ChanSubscribe(pattern, heard))
+			must[*nats.Subscription](t)(sys.ChanQueueSubscribe(pattern, "q", heard))
+			must[*nats.Subscription](t)(watch.ChanSubscribe("sys."+pattern, heard))
+			if pattern != "$JS.API.>" { // which a leafnode of another domain may not subscribe to
+				leaf.Send(t, fmt.Sprintf("LS+ %s|LS+ %[1]s q 1|", pattern))
+			}
+		}
+		leaf.Alive(t)
+		harness.Flush(t, watch)
+		clients, leafnodes = append(clients, sys, watch), append(leafnodes, leaf)
+	}
+	for i := 0; i < len(clients); i += 2 {
+		for j := 0; j < len(clients); j += 2 {
+			harness.Reaches(t, clients[i], clients[j], fmt.Sprint("sync.", i, ".", j))
+		}
+	}
+
+	for _, nc := range s.conns {
+		harness.Request(t, nc, "PAY", tenantSecret)
+		var got struct{ Message struct{ Data []byte } }
+		harness.RequestJSON(t, nc, "$JS.API.STREAM.MSG.GET.PAY", `{"seq":1}`, &got)
+		if string(got.Message.Data) != tenantSecret {
+			t.Fatalf("the tenant reads %q", got.Message.Data)
+		}
+	}
+	s.leaderOf("PAY", 3)
+
+	private := func(text string) bool {
+		return strings.Contains(text, core.ReplicationPrefix) || strings.Contains(text, "$JS.API.") || strings.Contains(text, "_R_.") || strings.Contains(text, tenantSecret)
+	}
+	for _, nc := range clients {
+		harness.Flush(t, nc)
+	}
+	for len(heard) > 0 {
+		if m := <-heard; private(m.Subject) || strings.Contains(string(m.Data), tenantSecret) {
+			t.Fatalf("a client got a message on %s", m.Subject)
+		}
+	}
+	for _, leaf := range leafnodes {
+		for _, line := range leaf.Alive(t) {
+			if !strings.HasPrefix(line, "LS") && private(line) {
+				t.Fatalf("a leafnode got %s", harness.Printable([]byte(line)))
+			}
+		}
+	}
+}
+
+// No client or leafnode of the system account sends requests in the name of a server or of another
+// account, to its own server or to one behind a route or gateway. [P-32]
+func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
+	t.Parallel()
+	s := startWithSystemLeafnodes(t)
+	harness.Request(t, s.conns[0], "PAY", tenantSecret)
+	const purge = `{"from":"x","what":"serve","body":{"account":"A","subject":"$JS.API.STREAM.PURGE.PAY"}}`
+	for i, srv := range s.servers {
+		leaf, client := systemLeafnode(t, srv, fmt.Sprint("leaf", i)), harness.OpenWire(t, srv)
+		client.Send(t, `CONNECT {"user":"sys","pass":"sys","verbose":false}|`)
+		before, sent := deniedPublishes(t, srv), 0
+		for j := range s.servers {
+			to := core.ReplicationPrefix + token.ShortName(fmt.Sprint("N", j+1), 16) + ".CALL"
+			client.Send(t, fmt.Sprintf("PUB %s %d|%s|", to, len(purge), purge))
+			if got := client.Alive(t); len(got) != 1 || !strings.Contains(got[0], "Permissions Violation for Publish") {
+				t.Errorf("the client is told %q", got)
+			}
+			for _, prefix := range []string{"", "_GR_.cccccc.ssssss."} { // several at once would make a burst
+				leaf.Send(t, strings.Repeat(fmt.Sprintf("LMSG %s %d|%s|", prefix+to, len(purge), purge), 3))
+			}
+			sent += 1 + 2*3
+		}
+		leaf.Alive(t)
+		if n := deniedPublishes(t, srv) - before; n != sent {
+			t.Errorf("N%d has dropped %d of %d requests", i+1, n, sent)
+		}
+
+		var answer struct {
+			Error struct {
+				Code int `json:"err_code"`
+			}
+		}
+		m := must[*nats.Msg](t)(harness.Connect(t, srv, nats.UserInfo("sys", "sys")).RequestMsg(
+			&nats.Msg{Subject: "$JS.API.STREAM.PURGE.PAY", Header: nats.Header{"Nats-Request-Info": {`{"acc":"A"}`}}}, patience))
+		if check(t, json.Unmarshal(m.Data, &answer)); answer.Error.Code != 10039 {
+			t.Errorf("a purge in the name of another account is answered with %s", m.Data)
+		}
+	}
+	if st := must[jetstream.Stream](t)(s.clients[0].Stream(t.Context(), "PAY")); st.CachedInfo().State.Msgs != 1 {
+		t.Error("the stream was purged")
+	}
+}
+
+// A leafnode of the system account speaks for other accounts only within its own domain. [P-32]
+func TestSystemLeafnodeOfAnotherDomain(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }, system_account: SYS
+		accounts { A { jetstream: enabled, users: [{user: a, password: a}] }, SYS { users: [{user: sys, password: sys}] } }`, t.TempDir()))
+	callAPI(t, harness.Connect(t, srv, nats.UserInfo("a", "a")), "STREAM.CREATE.PAY", `{"name":"PAY"}`)
+	for domain, want := range map[string]string{"edge": `"err_code":10039`, "hub": `"name":"PAY"`} {
+		const header = "NATS/1.0\r\nNats-Request-Info: {\"acc\":\"A\"}\r\n\r\n"
+		w := harness.OpenLeaf(t, srv)
+		w.Send(t, fmt.Sprintf(`CONNECT {"user":"sys","pass":"sys","headers":true,"name":%q,"domain":%[1]q}|LS+ inbox.%[1]s|`, domain))
+		w.Send(t, fmt.Sprintf("HMSG $JS.hub.API.STREAM.INFO.PAY inbox.%s %d %[2]d|%s|", domain, len(header), header))
+		for line := ""; !strings.HasPrefix(line, "LMSG inbox."); {
+			var open bool
+			if line, open = w.Line(t); !open {
+				t.Fatal("the link was closed")
+			}
+		}
+		if line, _ := w.Line(t); !strings.Contains(line, want) {
+			t.Errorf("a leafnode of the domain %s is told %s", domain, line)
+		}
+	}
+}
