@@ -1,0 +1,67 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// LastRelease is the commit of the latest released midge.
+const LastRelease = "43d0fa8"
+
+// StartReleased is StartBinary with the midge of a released commit. It is built from the
+// repository's history at its first use, and kept in the user's cache. The test is skipped, out loud,
+// where the history does not have the commit.
+func StartReleased(t testing.TB, commit, config string) Server {
+	t.Helper()
+	top, err := exec.Command("git", "rev-parse", "--show-toplevel", "--verify", commit+"^{commit}").Output()
+	if err != nil {
+		t.Skipf("SKIPPED: the history here does not reach back to %s", commit)
+	}
+	root, _, _ := strings.Cut(string(top), "\n")
+	path, err := buildReleased(root, commit)
+	if err != nil {
+		t.Fatalf("build midge %s: %v", commit, err)
+	}
+	return startProgram(t, path, config)
+}
+
+// buildingReleased keeps the tests of one process from building the same binary.
+var buildingReleased sync.Mutex
+
+func buildReleased(root, commit string) (path string, err error) {
+	buildingReleased.Lock()
+	defer buildingReleased.Unlock()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	path = filepath.Join(cache, "midge-peers", "midge-"+commit)
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(path), "build")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+	for _, args := range [][]string{
+		{"git", "-C", root, "archive", "-o", filepath.Join(dir, "source.tar"), commit},
+		{"tar", "-xf", "source.tar"},
+		{"go", "build", "-trimpath", "-buildvcs=false", "-o", "midge", "./cmd/midge"},
+	} {
+		cmd := exec.Command(args[0], args[1:]...)
+		cmd.Dir = dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%s: %w\n%s", args[0], err, out)
+		}
+	}
+	return path, os.Rename(filepath.Join(dir, "midge"), path) // another process sees it whole or not at all
+}
