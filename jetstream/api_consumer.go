@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -63,8 +64,7 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	cfg := &q.Config
 	feeding := prepareFeed(s, q)
-	limits, _ := t.limitsOf(s.Config().Replicas)
-	env := api.ConsumerEnv{Stream: s.Config(), MaxAckPending: t.MaxAckPending(s.Config()), MaxBatch: t.engine.opts.Limits.MaxRequestBatch}
+	env := t.consumerEnv(s)
 	if old := s.Consumer(q.Name); old != nil {
 		env.Stays = old.Config().InactiveThreshold == 0
 	}
@@ -87,10 +87,7 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	if q.Action == api.UpdateOnly {
 		return nil, api.ErrConsumerDoesNotExist
 	}
-	if err := t.admitConsumer(s, cfg, limits.MaxConsumers); err != nil {
-		return nil, err
-	}
-	if err := api.CheckConsumerNameLength(q.Name); err != nil {
+	if err := t.admitConsumer(s, q.Name, cfg); err != nil {
 		return nil, err
 	}
 	if q.Ephemeral {
@@ -106,6 +103,11 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	t.publishConsumerElected(s, c)
 	c.Advise("CREATED", "create")
 	return c.Info(), nil
+}
+
+// consumerEnv returns the context in which the configurations of a stream's consumers are validated.
+func (t *tenant) consumerEnv(s *stream.Stream) api.ConsumerEnv {
+	return api.ConsumerEnv{Stream: s.Config(), MaxAckPending: t.MaxAckPending(s.Config()), MaxBatch: t.engine.opts.Limits.MaxRequestBatch}
 }
 
 // MaxAckPending implements Host.
@@ -136,11 +138,12 @@ func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall)
 	return c.Info(), nil
 }
 
-// admitConsumer returns an error if the stream may not have this consumer. [J-50]
-func (t *tenant) admitConsumer(s *stream.Stream, cfg *api.ConsumerConfig, account int) *api.Error {
+// admitConsumer returns an error if the stream may not have this new consumer. [J-50]
+func (t *tenant) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
-		limit = account
+		account, _ := t.limitsOf(s.Config().Replicas)
+		limit = account.MaxConsumers
 	}
 	if limit <= 0 {
 		limit = t.engine.opts.Limits.DefaultMaxConsumers
@@ -148,6 +151,11 @@ func (t *tenant) admitConsumer(s *stream.Stream, cfg *api.ConsumerConfig, accoun
 	if !consumer.Copying(cfg) && limit > 0 && s.NumVisible() >= limit {
 		return api.ErrMaximumConsumersLimit
 	}
+	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
+}
+
+// checkWorkQueue returns an error if the stream is a work queue that may not have this new consumer.
+func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	if s.Config().Retention != api.WorkQueueRetention || cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
 		return nil
 	}

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -10,10 +11,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/backup"
 	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/stream"
 	"github.com/midge-nats/midge/jetstream/takeover"
 )
+
+// maxRestores is how many restores of one account may run on a server: each holds buffers.
+const maxRestores = 16
+
+var errTooManyRestores = fmt.Errorf("the account has %d restores running: wait for one to end", maxRestores)
 
 // restoreStream answers STREAM.RESTORE: the client sends the chunks. [J-121]
 func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
@@ -37,24 +44,26 @@ func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
 	if t.findConfig(name) != nil || t.offlineReason(name) != "" {
 		return api.ErrStreamNameExistRestoreFailed
 	}
-	copies := q.Config.Replicas
-	q.Config.Replicas = 1 // until the restore is complete
-	sealed := q.Config.Sealed
-	if err := q.Config.Prepare(t.env(1), false); err != nil {
+	if r.engine.shared.Load() == nil {
+		q.Config.Replicas = min(q.Config.Replicas, 1) // a cluster's backup, on a single server
+	}
+	rs := &restore{engine: r.engine, tenant: t, config: &q.Config, servers: r.Servers, client: r.info, start: time.Now().UTC()}
+	if err := rs.admit(rs.config); err != nil {
 		return err
 	}
-	q.Config.Sealed = sealed
-	if err := t.admitStream(&q.Config); err != nil {
-		return err
+	if rs.config.Sealed {
+		rs.config.Seal()
 	}
-	if t.overlaps(&q.Config) {
-		return api.ErrStreamSubjectOverlap
+	if t.uploads.Add(1) > maxRestores {
+		t.uploads.Add(-1)
+		return api.ErrStreamRestore.With(errTooManyRestores)
 	}
 	receiver, failed := backup.NewReceiver(t.account, name, t.quit)
 	if failed != nil {
+		t.uploads.Add(-1)
 		return api.ErrRestoreSubscribeFailed.With(receiver.Subject(), failed)
 	}
-	rs := &restore{engine: r.engine, tenant: t, config: &q.Config, copies: copies, receiver: receiver, client: r.info, start: time.Now().UTC()}
+	rs.receiver = receiver
 	a.DeliverSubject = receiver.Subject()
 	r.engine.advise(r.publish, t.account, advisory.Prefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev advisory.Event) any {
 		return &advisory.SnapshotEvent{Event: ev, Stream: name, Client: r.info}
@@ -68,7 +77,7 @@ type restore struct {
 	engine   *Engine
 	tenant   *tenant
 	config   *api.StreamConfig
-	copies   int // replicas to scale to afterwards
+	servers  []string // that get a replica, this one first
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
@@ -80,6 +89,7 @@ func (rs *restore) run() {
 	rs.receiver.Publisher = p
 	a := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
 	err := rs.build(&a.StreamInfo)
+	rs.tenant.uploads.Add(-1)
 	rs.receiver.Close(err != nil)
 	if err != nil {
 		a.Error = api.ErrStreamRestore.With(err)
@@ -116,25 +126,40 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	if err := s.Open(rs.config); err != nil {
 		return errors.Join(err, t.discardStream(s))
 	}
-	if err := takeover.Restore(s, rs.receiver); err != nil {
+	limits := &restoreLimits{tenant: t, stream: s}
+	defer limits.release()
+	if err = takeover.Restore(s, rs.receiver, limits); err == nil {
+		err = limits.admitTotal()
+	}
+	if err != nil {
 		return errors.Join(err, rs.undo(s))
 	}
+	if err := rs.commit(s, info); err != nil {
+		return err
+	}
+	rs.awaitReplicas()
+	return nil
+}
+
+// commit makes a complete stream one of the account's, if that still has room for it.
+func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
+	t := rs.tenant
 	t.change.Lock()
 	defer t.change.Unlock()
-	if err := rs.admit(); err != nil {
-		return errors.Join(err, rs.undo(s))
+	select {
+	case <-t.quit:
+		return errors.Join(backup.ErrStopped, rs.undo(s))
+	default:
 	}
-	if err := t.enlist(s, rs.config); err != nil {
+	err := rs.admit(new(*rs.config)) // the stream keeps its configuration as it is
+	if err == nil {
+		err = t.enlistNew(s, rs.config, rs.servers)
+	}
+	if err != nil {
 		return errors.Join(err, rs.undo(s))
 	}
 	if err := rs.serve(s); err != nil {
 		return err
-	}
-	if next := *s.Config(); rs.copies > 1 && t.engine.shared.Load() != nil {
-		next.Replicas = rs.copies
-		if err := t.retryOnDisk(&s, func() *api.Error { return t.changeStream(s, &next) }); err != nil {
-			t.engine.log.Warnf("JetStream stream '%s > %s' was restored with one copy: %v", t.name, name, err)
-		}
 	}
 	if err := s.Describe(info, nil, nil); err != nil {
 		return err
@@ -142,17 +167,30 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	return nil
 }
 
-// admit returns an error if the account may no longer have the stream. t.change is held.
-func (rs *restore) admit() error {
-	select {
-	case <-rs.tenant.quit:
-		return backup.ErrStopped
-	default:
+// admit checks the configuration as a create does. It is called before the upload and after it,
+// since other streams, and other limits, may have come in between.
+func (rs *restore) admit(c *api.StreamConfig) *api.Error {
+	if err := rs.tenant.admitNew(c, false); err != nil {
+		return err
 	}
-	if rs.tenant.overlaps(rs.config) {
+	if rs.tenant.overlaps(c) {
 		return api.ErrStreamSubjectOverlap
 	}
 	return nil
+}
+
+// awaitReplicas waits a moment for the other replicas, so that the account's next restore finds
+// their bytes counted.
+func (rs *restore) awaitReplicas() {
+	t := rs.tenant
+	if l, _ := t.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
+		return
+	}
+	for deadline := time.Now().Add(peers.Patience); time.Now().Before(deadline) && t.pause(restorePoll); {
+		if s, l := t.stream(rs.config.Name), t.listing(rs.config.Name); s != nil && l != nil && l.Settings != nil && l.Group != "" && !t.isMoving(s, l) {
+			return
+		}
+	}
 }
 
 // reserveName keeps a name for a stream that is being restored, and reports whether it

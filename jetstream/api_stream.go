@@ -3,9 +3,11 @@ package jetstream
 import (
 	"cmp"
 	"errors"
+	"math"
 
 	"github.com/midge-nats/midge/internal/subject"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/stream"
@@ -73,11 +75,11 @@ func (t *tenant) findOrAddStream(q *api.StreamRequest, servers []string) (s *str
 		if t.restoring[q.Name] {
 			return nil, false, api.ErrStreamNameExist
 		}
-		if err := t.admitStream(&q.StreamConfig); err != nil {
-			return nil, false, err
-		}
+		err = t.admitNew(&q.StreamConfig, q.Pedantic)
+	} else {
+		err = q.Prepare(t.env(q.Replicas), q.Pedantic)
 	}
-	if err := q.Prepare(t.env(q.Replicas), q.Pedantic); err != nil {
+	if err != nil {
 		return nil, false, err
 	}
 	if q.Replicas > 1 && t.engine.shared.Load() == nil {
@@ -94,8 +96,26 @@ func (t *tenant) findOrAddStream(q *api.StreamRequest, servers []string) (s *str
 	return s, false, nil
 }
 
-// admitStream returns an error if the account or the server has no room for another stream.
-func (t *tenant) admitStream(c *api.StreamConfig) *api.Error {
+// admitNew fills in the defaults of a stream that is created or restored, and returns an error if
+// its configuration is invalid or the account or the server has no room for it.
+func (t *tenant) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
+	if err := cmp.Or(t.admitToAccount(c), t.admitToServer(c, &api.StreamConfig{})); err != nil {
+		return err
+	}
+	return c.Prepare(t.env(c.Replicas), pedantic)
+}
+
+// admitListed is admitToAccount on the meta leader, which lists one stream at a time. The servers
+// that create streams at the same moment do not know of each other's.
+func (e *Engine) admitListed(account string, c *api.StreamConfig) *api.Error {
+	if t := e.tenant(account); t != nil {
+		return t.admitToAccount(c)
+	}
+	return nil
+}
+
+// admitToAccount returns an error if the account has no room for another stream.
+func (t *tenant) admitToAccount(c *api.StreamConfig) *api.Error {
 	l, streams, err := t.tier(c.Replicas)
 	if err != nil {
 		return err
@@ -111,12 +131,17 @@ func (t *tenant) admitStream(c *api.StreamConfig) *api.Error {
 		one.MaxBytes = 1
 		c = &one
 	}
-	return t.admitBytes(c, &api.StreamConfig{})
+	return t.admitReservation(c, &api.StreamConfig{})
 }
 
-// admitBytes returns an error if a stream's reservation may not change from old to c. Each replica
-// counts against the account, unless its limits are tiered. [JC-60] [JC-65]
+// admitBytes returns an error if a stream's reservation may not change from old to c.
 func (t *tenant) admitBytes(c, old *api.StreamConfig) *api.Error {
+	return cmp.Or(t.admitReservation(c, old), t.admitToServer(c, old))
+}
+
+// admitReservation is the account's part of admitBytes. Each replica counts against the account,
+// unless its limits are tiered. [JC-60] [JC-65]
+func (t *tenant) admitReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	by := t.accounting()
 	more := by.Reserved(c) - by.Reserved(old)
@@ -129,29 +154,50 @@ func (t *tenant) admitBytes(c, old *api.StreamConfig) *api.Error {
 	if here <= 0 && more <= 0 || err != nil {
 		return err
 	}
-	o := &t.engine.opts
-	kind, server, refusal := api.FileStorage, o.MaxStore, api.ErrStorageResourcesExceeded
-	if c.Storage == api.MemoryStorage {
-		kind, server, refusal = api.MemoryStorage, o.MaxMemory, api.ErrMemoryResourcesExceeded
+	limit, kind := l.Bytes(c.Storage), cmp.Or(c.Storage, api.FileStorage)
+	if limit < 0 {
+		return nil
 	}
-	if limit := l.Bytes(c.Storage); limit >= 0 {
-		t.eachConfig(func(other *api.StreamConfig) bool {
-			if other.Storage == kind && by.Together(c, other) {
-				more += by.Reserved(other)
-			}
-			return true
-		})
-		if more > limit {
-			return refusal
+	t.eachConfig(func(other *api.StreamConfig) bool {
+		if other.Storage == kind && by.Together(c, other) {
+			more = addBytes(more, by.Reserved(other))
 		}
-	}
-	for _, other := range t.engine.tenantList() {
-		here += other.reservedHere(kind)
-	}
-	if server > 0 && here > server {
-		return refusal
+		return true
+	})
+	if more > limit {
+		return errNoRoom(kind)
 	}
 	return nil
+}
+
+// admitToServer is the server's part of admitBytes.
+func (t *tenant) admitToServer(c, old *api.StreamConfig) *api.Error {
+	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
+	kind, limit := api.FileStorage, t.engine.opts.MaxStore
+	if c.Storage == api.MemoryStorage {
+		kind, limit = api.MemoryStorage, t.engine.opts.MaxMemory
+	}
+	if here <= 0 || limit <= 0 {
+		return nil
+	}
+	for _, other := range t.engine.tenantList() {
+		here = addBytes(here, other.reservedHere(kind))
+	}
+	if here > limit {
+		return errNoRoom(kind)
+	}
+	return nil
+}
+
+// addBytes returns a+b, or the largest number if that overflows. b is not negative.
+func addBytes(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
+
+// errNoRoom returns the error for a reservation that does not fit.
+func errNoRoom(kind api.Storage) *api.Error {
+	if kind == api.MemoryStorage {
+		return api.ErrMemoryResourcesExceeded
+	}
+	return api.ErrStorageResourcesExceeded
 }
 
 // overlaps reports whether another stream's subjects overlap those of c.
@@ -183,7 +229,7 @@ func (t *tenant) addStream(c *api.StreamConfig, servers []string) (*stream.Strea
 	if c.Replicas > 1 {
 		return s, t.addCopies(s, c, servers)
 	}
-	if err := t.enlist(s, c); err != nil {
+	if err := t.enlistNew(s, c, nil); err != nil {
 		if lost := errors.Join(s.Messages.Close(), t.discardStream(s)); lost != nil {
 			t.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", t.name, s.Name, lost)
 		}
@@ -196,6 +242,19 @@ func (t *tenant) addStream(c *api.StreamConfig, servers []string) (*stream.Strea
 	t.registerStream(s)
 	s.CopyOrigins()
 	return s, nil
+}
+
+// enlistNew records a stream that is created or restored in the meta group, whose leader checks the
+// account's limits once more. With several servers it then grows to those replicas.
+func (t *tenant) enlistNew(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
+	if t.engine.shared.Load() == nil {
+		return nil
+	}
+	here := &meta.Listing{Stream: &meta.Stream{ID: identity(s), Members: []string{t.engine.opts.ServerName}, Created: s.Created}}
+	if len(servers) <= 1 {
+		return t.enlistOn(s, here, c, here.Members, nil)
+	}
+	return t.enlistOn(s, here, c, servers, &meta.Origin{Members: here.Members, Placement: c.Placement})
 }
 
 // updateStream answers STREAM.UPDATE. Like the reference, it checks last that the names in the

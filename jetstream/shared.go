@@ -95,7 +95,7 @@ func (e *Engine) startSharing() error {
 	if err != nil {
 		return err
 	}
-	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Handled: &sh.handled, Log: e.log, Blocks: sh.regroup.BlocksStream}
+	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Handled: &sh.handled, Log: e.log, Blocks: sh.regroup.BlocksStream, Admit: e.admitListed}
 	e.shared.Store(sh)
 	sh.leaderSeen.Store(time.Now().UnixNano())
 	if leader := e.standby.Former(); leader != "" || !sh.site.CameWithList() && !sh.site.State().Usable {

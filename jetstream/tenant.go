@@ -31,6 +31,7 @@ type tenant struct {
 	dir     string    // of its file streams; use folder
 
 	used                peers.Meter
+	unreplicated        peers.Meter // what the replicas of streams that are being restored will take
 	apiTotal, apiErrors atomic.Uint64
 
 	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
@@ -38,6 +39,7 @@ type tenant struct {
 	change    sync.Mutex
 	restoring map[string]bool // names of streams that are being restored; guarded by change
 	restores  group.Group
+	uploads   atomic.Int32 // restores that are running
 
 	mu      sync.RWMutex // guards the fields below
 	limits  api.AccountLimits
@@ -122,6 +124,17 @@ func (t *tenant) AddUsage(c *api.StreamConfig, by int64) {
 // Refuses implements stream.Host. In a tier a message counts once, whatever its number of copies. [J-25]
 // [JC-65]
 func (t *tenant) Refuses(c *api.StreamConfig, size int64) *api.Error {
+	return t.checkStorage(c, size, func(tier int) int64 {
+		if sh := t.engine.shared.Load(); sh != nil {
+			return sh.elsewhere.OfAccount(t.name, tier).Of(c.Storage)
+		}
+		return 0
+	})
+}
+
+// checkStorage returns an error if size more bytes exceed a limit of the server or the account.
+// elsewhere returns the account's bytes in a tier that are not on this server.
+func (t *tenant) checkStorage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
 	if t.engine.isFull(c.Storage, size) {
 		return api.ErrInsufficientResources
 	}
@@ -129,10 +142,7 @@ func (t *tenant) Refuses(c *api.StreamConfig, size int64) *api.Error {
 	if l.Bytes(c.Storage) < 0 {
 		return nil
 	}
-	stored := t.used.Here(tier).Of(c.Storage)
-	if sh := t.engine.shared.Load(); sh != nil {
-		stored = (stored + sh.elsewhere.OfAccount(t.name, tier).Of(c.Storage)) / int64(max(tier, 1))
-	}
+	stored := (t.used.Here(tier).Of(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
 	if stored+size > l.Bytes(c.Storage) {
 		return api.ErrAccountResourcesExceeded
 	}
@@ -179,7 +189,10 @@ func (t *tenant) stop() {
 
 // usageHere returns what the account holds on this server in a tier, or in all for tier 0.
 func (t *tenant) usageHere(tier int) api.Usage {
-	stored := t.used.Here(tier)
+	stored, coming := t.used.Here(tier), t.unreplicated.Here(tier)
+	for i := range stored {
+		stored[i] += coming[i]
+	}
 	u := api.Usage{Memory: uint64(max(stored.Of(api.MemoryStorage), 0)), Storage: uint64(max(stored.Of(api.FileStorage), 0))}
 	for _, s := range t.list() {
 		if u.AddStream(s.Config(), tier) {

@@ -1,6 +1,9 @@
 package api
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Accounting is how an account's limits count its streams: all together, or those with the same
 // number of copies.
@@ -16,7 +19,8 @@ func (a Accounting) Reserved(c *StreamConfig) int64 {
 	if a.Tiers {
 		return max(c.MaxBytes, 0)
 	}
-	return max(c.MaxBytes, 0) * int64(max(c.Replicas, 1))
+	replicas := int64(max(c.Replicas, 1))
+	return min(max(c.MaxBytes, 0), math.MaxInt64/replicas) * replicas
 }
 
 var tierNames = [...]string{"R1", "R2", "R3", "R4", "R5"}

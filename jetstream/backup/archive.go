@@ -61,8 +61,9 @@ func (e *archiveEntry) append(b []byte) []byte {
 	return append(append(append(b, e.name...), e.header...), e.payload...)
 }
 
-// readEntry reads one entry; io.EOF is the end of the archive.
-func readEntry(r *bufio.Reader) (*archiveEntry, error) {
+// readEntry reads one entry; io.EOF is the end of the archive. It calls reserve for the memory of an
+// entry that is no message.
+func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, error) {
 	nameLen, err := binary.ReadUvarint(r)
 	if err != nil {
 		return nil, err
@@ -76,10 +77,13 @@ func readEntry(r *bufio.Reader) (*archiveEntry, error) {
 			}
 		}
 	}
-	if err != nil || nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > store.MaxRecordBytes {
+	if err != nil || nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > store.MaxRecordBytes-headerLen {
 		return nil, ErrMalformed
 	}
-	b, err := readN(r, int(nameLen+headerLen+payloadLen))
+	if e.seq > 0 {
+		reserve = func(int) error { return nil }
+	}
+	b, err := readN(r, int(nameLen+headerLen+payloadLen), reserve)
 	if err != nil {
 		return nil, err
 	}
@@ -87,14 +91,22 @@ func readEntry(r *bufio.Reader) (*archiveEntry, error) {
 	return e, nil
 }
 
-// readN reads n bytes, allocating no more than have arrived and 1 MiB.
-func readN(r io.Reader, n int) ([]byte, error) {
+// readN reads n bytes, allocating no more than twice what has arrived and 1 MiB.
+func readN(r io.Reader, n int, reserve func(bytes int) error) ([]byte, error) {
 	var b []byte
 	for len(b) < n {
 		step := min(n-len(b), 1<<20)
-		b = append(b, make([]byte, step)...)
-		if _, err := io.ReadFull(r, b[len(b)-step:]); err != nil {
+		if len(b)+step > cap(b) {
+			b = append(make([]byte, 0, min(n, 2*len(b)+step)), b...)
+		}
+		b = b[:len(b)+step]
+		if _, err := io.ReadFull(r, b[len(b)-step:]); errors.Is(err, ErrTooLarge) {
+			return nil, err
+		} else if err != nil {
 			return nil, ErrMalformed
+		}
+		if err := reserve(step); err != nil {
+			return nil, err
 		}
 	}
 	return b, nil

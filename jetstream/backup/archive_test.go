@@ -13,12 +13,13 @@ func FuzzArchiveEntry(f *testing.F) {
 	f.Add(one.append(nil))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0, 0})
 	f.Add([]byte{1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 0xff, 0xff, 0xff, 0xff, 0x0f, 'a'})
+	unlimited := func(int) error { return nil }
 	f.Fuzz(func(t *testing.T, b []byte) {
-		e, err := readEntry(bufio.NewReader(bytes.NewReader(b)))
+		e, err := readEntry(bufio.NewReader(bytes.NewReader(b)), unlimited)
 		if err != nil {
 			return
 		}
-		again, err := readEntry(bufio.NewReader(bytes.NewReader(e.append(nil))))
+		again, err := readEntry(bufio.NewReader(bytes.NewReader(e.append(nil))), unlimited)
 		if err != nil || again.name != e.name || again.time != e.time || again.seq != e.seq || !bytes.Equal(again.header, e.header) || !bytes.Equal(again.payload, e.payload) {
 			t.Errorf("%+v came back as %+v, %v", e, again, err)
 		}

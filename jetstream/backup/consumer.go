@@ -98,6 +98,9 @@ func readFirst(text []byte) (*Consumer, error) {
 	if err := json.Unmarshal(text, &a); err != nil {
 		return nil, err
 	}
+	if a.Config != nil {
+		a.Config.Name = a.Name
+	}
 	st := new(store.ConsumerState)
 	if _, err := st.Decode(a.State); err != nil {
 		return nil, err

@@ -2,13 +2,12 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-
-	"github.com/klauspost/compress/s2"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/natsstore"
@@ -19,15 +18,15 @@ import (
 // it.
 const MaxSeq = 1 << 62
 
-// maxConsumerBytes bounds the consumers of an archive together.
-const maxConsumerBytes = 256 << 20
-
 // ConfigDecoder decodes the configuration of a consumer as a nats-server stores it.
 type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
 
 // Visitor is what is done with the contents of an archive. An error of a function
 // ends reading.
 type Visitor struct {
+	// Tar is called first for an archive of nats-server before 2.15. Only that has messages which
+	// are not to be there.
+	Tar func()
 	// Message gets one message after the other. The record is valid until it returns.
 	Message func(*store.Record) error
 	// Deleted gets the sequence of a message that is not to be there.
@@ -46,8 +45,8 @@ type Visitor struct {
 // Read reads an archive of whichever form up to the end of r, and returns the last
 // sequence that the stream had.
 func Read(from io.Reader, v *Visitor) (last uint64, err error) {
-	rd := &reader{Visitor: v}
-	r := bufio.NewReader(s2.NewReader(from, s2.ReaderMaxBlockSize(4<<20)))
+	rd := &reader{Visitor: v, budget: newBudget(from)}
+	r := bufio.NewReader(rd.budget)
 	magic, err := r.Peek(len(archiveMagic))
 	switch {
 	case err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
@@ -67,8 +66,14 @@ func Read(from io.Reader, v *Visitor) (last uint64, err error) {
 // reader is what is known while an archive is read.
 type reader struct {
 	*Visitor
-	last          uint64
-	consumerBytes int
+	budget *budget
+	last   uint64
+}
+
+// message passes a message on.
+func (rd *reader) message(m *store.Record) error {
+	rd.budget.noteMessage(m)
+	return rd.Message(m)
 }
 
 // readEntries reads an archive of entries.
@@ -78,7 +83,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 	}
 	first := false // written by one of midge's first releases: nothing marks the end
 	for {
-		e, err := readEntry(r)
+		e, err := readEntry(r, rd.budget.reserve)
 		if errors.Is(err, io.EOF) {
 			if first {
 				return nil
@@ -92,7 +97,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 		switch {
 		case e.seq > 0:
 			rd.last = max(rd.last, e.seq)
-			err = rd.Message(&store.Record{Seq: e.seq, Time: e.time, Subject: []byte(e.name), Header: e.header, Payload: e.payload})
+			err = rd.message(&store.Record{Seq: e.seq, Time: e.time, Subject: []byte(e.name), Header: e.header, Payload: e.payload})
 		case e.name == firstStream: // the configuration in the request counts
 			first = true
 		case e.name == archiveState || e.name == firstState && first:
@@ -102,7 +107,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 		case e.name == "" && len(e.payload) == 0 && !first:
 			return nil
 		default:
-			err = fmt.Errorf("%w: unknown entry %q", ErrMalformed, e.name)
+			err = fmt.Errorf("%w: unknown entry %.255q", ErrMalformed, e.name)
 		}
 		if err != nil {
 			return err
@@ -112,7 +117,9 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 
 // readState reads what the stream must know besides its messages.
 func (rd *reader) readState(text []byte) error {
-	var st api.StreamState
+	var st struct {
+		LastSeq uint64 `json:"last_seq"`
+	}
 	if err := json.Unmarshal(text, &st); err != nil || st.LastSeq > MaxSeq {
 		return ErrMalformed
 	}
@@ -121,35 +128,58 @@ func (rd *reader) readState(text []byte) error {
 }
 
 func (rd *reader) readConsumer(name string, text []byte, first bool) error {
-	if rd.consumerBytes += len(text); rd.consumerBytes > maxConsumerBytes {
-		return ErrMalformed
+	// Each pending or redelivered message has a colon, and takes 4 bytes or more in the first format.
+	entries := bytes.Count(text, []byte(":"))
+	if first {
+		entries = len(text) / 4
+	}
+	if err := rd.budget.reserve(consumerBytes + entries*natsstore.PendingBytes); err != nil {
+		return err
 	}
 	var c *Consumer
 	var err error
 	if first {
 		c, err = readFirst(text)
 	} else {
-		c, err = readConsumer(name, text, rd.Config)
+		c, err = readConsumer(name, text, rd.decodeConfig)
 	}
 	if err != nil {
-		return fmt.Errorf("consumer %q: %w", name, err)
+		return fmt.Errorf("consumer %.255q: %w", name, err)
 	}
 	return rd.Consumer(c)
 }
 
+// decodeConfig decodes the configuration of a consumer.
+func (rd *reader) decodeConfig(text []byte, name string) (*api.ConsumerConfig, error) {
+	if len(text) > maxConfigBytes {
+		return nil, fmt.Errorf("%w: a configuration of more than %d bytes", ErrMalformed, maxConfigBytes)
+	}
+	// Each filter or key takes more memory than its text.
+	if err := rd.budget.reserve(bytes.Count(text, []byte(",")) * natsstore.PendingBytes); err != nil {
+		return nil, err
+	}
+	return rd.Config(text, name)
+}
+
 // readTar reads an archive that nats-server made before 2.15.
 func (rd *reader) readTar(r io.Reader) error {
+	rd.Tar()
 	notes, err := natsstore.ReadTar(r, &natsstore.BackupVisitor{
 		Visitor: natsstore.Visitor{
-			Message: rd.Message,
+			Message: rd.message,
+			Dead:    rd.budget.noteMessage,
 			Deleted: rd.Deleted,
 			Block:   func(_ int, last uint64, _ int64) error { rd.last = max(rd.last, last); return nil },
 		},
-		Index: rd.Index,
+		Index:   rd.Index,
+		Reserve: rd.budget.reserve,
 		Consumer: func(c *natsstore.Consumer) error {
-			cfg, err := rd.Config(c.Config, c.Name)
+			if err := rd.budget.reserve(consumerBytes); err != nil {
+				return err
+			}
+			cfg, err := rd.decodeConfig(c.Config, c.Name)
 			if err != nil {
-				return fmt.Errorf("consumer %q: %w", c.Name, err)
+				return fmt.Errorf("consumer %.255q: %w", c.Name, err)
 			}
 			return rd.Consumer(&Consumer{Name: c.Name, Created: c.Created, Config: cfg, State: c.State})
 		},

@@ -70,6 +70,11 @@ func (rc *Receiver) Bytes() int64 { return rc.bytes }
 // Read implements io.Reader over the chunks: each is answered when it is used
 // up.
 func (rc *Receiver) Read(b []byte) (int, error) {
+	select {
+	case <-rc.quit: // one chunk can unpack to gigabytes
+		return 0, ErrStopped
+	default:
+	}
 	for len(rc.rest) == 0 {
 		timeout := time.NewTimer(receiveWait)
 		var c chunk

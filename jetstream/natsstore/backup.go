@@ -4,11 +4,13 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -27,6 +29,8 @@ type BackupVisitor struct {
 	Index func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer, at the end.
 	Consumer func(*Consumer) error
+	// Reserve returns an error if indexes and consumers may not take so many more bytes of memory.
+	Reserve func(bytes int) error
 }
 
 // ReadTar reads a backup of nats-server 2.9 to 2.14: a tar archive of a stream's
@@ -42,9 +46,10 @@ func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrBackup, err)
 		}
-		if h.Typeflag != tar.TypeReg {
-			return nil, fmt.Errorf("%w: %q is no plain file", ErrBackup, h.Name)
+		if h.Typeflag != tar.TypeReg || isSparse(h) {
+			return nil, fmt.Errorf("%w: %.255q is no plain file", ErrBackup, h.Name)
 		}
+		b.size = h.Size
 		if err := b.file(path.Clean(h.Name)); err != nil {
 			return nil, err
 		}
@@ -55,10 +60,22 @@ func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	return b.stream.Notes, b.end()
 }
 
+// isSparse reports whether a file has holes, which are read as zeros that the archive does not have.
+func isSparse(h *tar.Header) bool {
+	for key := range h.PAXRecords {
+		if strings.HasPrefix(key, "GNU.sparse.") {
+			return true
+		}
+	}
+	return false
+}
+
 // tarReader is what is known of a backup that is being read.
 type tarReader struct {
 	v       *BackupVisitor
 	archive *tar.Reader
+	size    int64  // of the present file
+	piece   []byte // of a block; the memory is reused
 	stream  Stream // without files
 	old     *index // of the block that comes next
 
@@ -68,27 +85,31 @@ type tarReader struct {
 
 	names     []string // of consumers, in their order
 	consumers map[string]map[string][]byte
-	kept      int // bytes of consumers' files
 }
 
-// read reads the present file.
-func (b *tarReader) read(limit int64) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(b.archive, limit+1))
-	if err == nil && int64(len(data)) > limit {
-		err = errTooLarge
+// read reads the present file, and reserves memory for it as it arrives.
+func (b *tarReader) read() ([]byte, error) {
+	var data bytes.Buffer
+	for {
+		n, err := io.CopyN(&data, b.archive, 1<<20)
+		if full := b.v.Reserve(int(n)); full != nil {
+			return nil, full
+		}
+		if errors.Is(err, io.EOF) {
+			return data.Bytes(), nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrBackup, err)
+		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrBackup, err)
-	}
-	return data, nil
 }
 
 func (b *tarReader) file(name string) error {
 	dir, base := path.Split(name)
 	switch {
 	case name == "errors.txt":
-		text, err := b.read(maxMeta)
-		return errors.Join(fmt.Errorf("%w: the server that made it says: %.1000s", ErrBackup, text), err)
+		text, err := io.ReadAll(io.LimitReader(b.archive, 1000))
+		return errors.Join(fmt.Errorf("%w: the server that made it says: %s", ErrBackup, text), err)
 	case name == metaFile:
 		return b.config()
 	case b.stream.Name == "":
@@ -98,14 +119,14 @@ func (b *tarReader) file(name string) error {
 	case dir == msgsDir+"/":
 		return b.block(base)
 	case strings.HasPrefix(dir, consumersDir+"/"):
-		return b.consumer(path.Base(dir), base)
+		return b.consumer(strings.Clone(path.Base(dir)), strings.Clone(base)) // not with all of the path
 	}
 	return nil // checksums of what has its own
 }
 
 // config finds the stream's name, which checksums are made with.
 func (b *tarReader) config() error {
-	text, err := b.read(maxMeta)
+	text, err := b.read()
 	if err != nil {
 		return err
 	}
@@ -123,18 +144,19 @@ func (b *tarReader) block(file string) error {
 	if err != nil || suffix != "blk" && suffix != "idx" {
 		return nil // an index that can be done without
 	}
-	data, err := b.read(maxBlock)
-	if err != nil {
-		return err
+	if b.size > maxBlock {
+		return fmt.Errorf("%w: %.255s: %w", ErrBackup, file, errTooLarge)
 	}
 	if suffix == "idx" {
-		b.old, err = parseBlockIndex(data)
+		b.old, err = parseBlockIndex(b.archive, b.v.Reserve)
 		return err
 	}
-	err = b.stream.visitRecords(number, data, b.old, &b.v.Visitor, func(seq uint64, at int64) {
-		if seq > b.last {
-			b.last, b.lastTime = seq, max(b.lastTime, at)
-		}
+	err = b.eachPiece(func(piece []byte) error {
+		return b.stream.visitRecords(number, piece, b.old, &b.v.Visitor, func(seq uint64, at int64) {
+			if seq > b.last {
+				b.last, b.lastTime = seq, max(b.lastTime, at)
+			}
+		})
 	})
 	b.old = nil
 	b.blocks++
@@ -144,17 +166,62 @@ func (b *tarReader) block(file string) error {
 	return b.v.Block(b.blocks, b.last, b.lastTime)
 }
 
+// pieceBytes is how much of a block is held at once, unless one record is larger. Only blocks of
+// releases before 2.9 are larger than this.
+const pieceBytes = 17 << 20
+
+// eachPiece passes the present block to visit, in pieces that end where a record ends.
+func (b *tarReader) eachPiece(visit func([]byte) error) error {
+	b.piece = b.piece[:0]
+	for left, want := int(b.size), pieceBytes; ; {
+		have, n := len(b.piece), min(left, want-len(b.piece))
+		b.piece = slices.Grow(b.piece, n)[:have+n]
+		if _, err := io.ReadFull(b.archive, b.piece[have:]); err != nil {
+			return fmt.Errorf("%w: %w", ErrBackup, err)
+		}
+		if left -= n; left == 0 {
+			return visit(b.piece)
+		}
+		if have == 0 && bytes.HasPrefix(b.piece, []byte{'c', 'm', 'p', s2Algorithm}) {
+			return fmt.Errorf("%w: a compressed block is %w", ErrBackup, errTooLarge)
+		}
+		whole, next := wholeRecords(b.piece)
+		if err := visit(b.piece[:whole]); err != nil {
+			return err
+		}
+		b.piece, want = append(b.piece[:0], b.piece[whole:]...), max(next, pieceBytes)
+	}
+}
+
+// wholeRecords returns where the record begins that is cut off at the end of b, and its length if
+// that is known. Behind a damaged length no record can be told, and all of b counts as whole.
+func wholeRecords(b []byte) (end, next int) {
+	for len(b)-end >= minRecord {
+		n := int(binary.LittleEndian.Uint32(b[end:]) &^ headerBit)
+		if n < minRecord || n > maxRecord {
+			return len(b), 0
+		}
+		if n > len(b)-end {
+			return end, n
+		}
+		end += n
+	}
+	return end, 0
+}
+
+// index reads index.db as it arrives: its list of subjects can be large, and is not needed.
 func (b *tarReader) index() error {
-	data, err := b.read(maxSealed)
-	if err != nil {
-		return err
+	sum := trailingSum{hash: sumOf(b.stream.Name)}
+	r := io.TeeReader(b.archive, &sum)
+	x, err := parseIndex(bufio.NewReader(r), b.v.Reserve)
+	if err == nil {
+		_, err = io.Copy(io.Discard, r)
 	}
-	if !indexVerifies(bytes.NewReader(data), b.stream.Name) {
-		return fmt.Errorf("%w: its index does not verify", ErrBackup)
-	}
-	x, err := parseIndex(bufio.NewReader(bytes.NewReader(data)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBackup, err)
+	}
+	if !sum.verifies() {
+		return fmt.Errorf("%w: its index does not verify", ErrBackup)
 	}
 	if x.last > b.last {
 		b.last, b.lastTime = x.last, x.lastTime
@@ -167,14 +234,20 @@ func (b *tarReader) index() error {
 	})
 }
 
+// fileBytes is about the memory that it takes to keep an empty file.
+const fileBytes = 1 << 10
+
 // consumer keeps a file of a consumer until all of them are there.
 func (b *tarReader) consumer(name, file string) error {
-	data, err := b.read(maxSealed)
+	if file != metaFile && file != stateFile {
+		return nil
+	}
+	data, err := b.read()
+	if err == nil {
+		err = b.v.Reserve(len(name) + fileBytes)
+	}
 	if err != nil {
 		return err
-	}
-	if b.kept += len(data); b.kept > maxSealed {
-		return fmt.Errorf("%w: %w", ErrBackup, errTooLarge)
 	}
 	if b.consumers[name] == nil {
 		b.consumers[name] = map[string][]byte{}
@@ -199,7 +272,7 @@ func (b *tarReader) end() error {
 		}
 		if state, ok := files[stateFile]; ok {
 			var err error
-			if c.State, err = parseState(state); err != nil {
+			if c.State, err = parseState(state, b.v.Reserve); err != nil {
 				return fmt.Errorf("%w: consumer %q: %w", ErrBackup, name, err)
 			}
 		}

@@ -108,6 +108,9 @@ func unframe(b []byte) (plain []byte, damaged bool) {
 		if len(plain)+len(data) > maxPlain {
 			return plain, true
 		}
+		if need := len(plain) + len(data) + sumBytes; need > cap(plain) { // append would copy it a dozen times
+			plain = append(make([]byte, 0, min(2*need, maxPlain+sumBytes)), plain...)
+		}
 		plain = append(plain, data...)
 	}
 	return plain, damaged || len(b) > 0
@@ -157,7 +160,7 @@ func (v *visitor) visit(stream string, number uint64, plain []byte) error {
 			v.tombstone(seq, m.Time)
 		case seq > last:
 			last = seq
-			if err := v.message(&m); err != nil {
+			if err := v.message(new(m)); err != nil { // &m would allocate for each damaged byte
 				return err
 			}
 		}

@@ -18,6 +18,9 @@ var (
 	errCutShort = errors.New("consumer state is empty: the server ended while it wrote it")
 )
 
+// PendingBytes is about the memory that one pending or redelivered message of a consumer takes.
+const PendingBytes = 48
+
 // parseState reads o.dat: a magic byte, a version,
 //
 //	uvarint ack floor (consumer, stream), delivered (consumer, stream), pending
@@ -26,7 +29,7 @@ var (
 //
 // Version 1, before 2.2, has what was delivered relative to the floor, and no
 // consumer sequences of pending messages.
-func parseState(b []byte) (*store.ConsumerState, error) {
+func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 	if len(b) < 2 || b[0] != setMagic || b[1] < 1 || b[1] > 2 {
 		return nil, errState
 	}
@@ -38,7 +41,11 @@ func parseState(b []byte) (*store.ConsumerState, error) {
 		delivered.Consumer += max(floor.Consumer, 1) - 1
 		delivered.Stream += max(floor.Stream, 1) - 1
 	}
-	list := make([]store.Pending, 0, v.Count(2))
+	pending := v.Count(2)
+	if err := reserve(pending * PendingBytes); err != nil {
+		return nil, err
+	}
+	list := make([]store.Pending, 0, pending)
 	if cap(list) > 0 {
 		base := v.Int()
 		for range cap(list) {
@@ -53,7 +60,11 @@ func parseState(b []byte) (*store.ConsumerState, error) {
 		}
 	}
 	redelivered := make(map[uint64]uint64)
-	for range v.Count(2) {
+	again := v.Count(2)
+	if err := reserve(again * PendingBytes); err != nil {
+		return nil, err
+	}
+	for range again {
 		seq := floor.Stream + v.Uint() // below the floor the difference wraps around
 		redelivered[seq] = v.Uint()
 	}
@@ -139,7 +150,7 @@ func (s *Stream) readConsumer(name string) Consumer {
 		b, err = k.open(b)
 	}
 	if err == nil {
-		c.State, err = parseState(b)
+		c.State, err = parseState(b, upTo(maxSealed))
 	}
 	c.StateErr = err
 	return c

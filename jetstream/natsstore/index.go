@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"hash"
 	"io"
 	"io/fs"
 	"sort"
@@ -82,7 +83,7 @@ func readIndex(dir fs.FS, file, stream string, s *seal) *index {
 		defer func() { _ = again.Close() }()
 		plain = again
 	}
-	x, err := parseIndex(bufio.NewReaderSize(plain, 1<<16))
+	x, err := parseIndex(bufio.NewReaderSize(plain, 1<<16), upTo(maxSealed))
 	if err != nil {
 		return nil
 	}
@@ -95,26 +96,56 @@ func sealedIndexVerifies(b []byte, stream string) bool {
 
 // indexVerifies reports whether the last 8 bytes are the checksum of the others.
 func indexVerifies(r io.Reader, stream string) bool {
-	sum := sumOf(stream)
-	buf := make([]byte, 1<<16)
-	have := 0
-	for {
-		n, err := r.Read(buf[have:])
-		have += n
-		if have > sumBytes {
-			_, _ = sum.Write(buf[:have-sumBytes]) // a hash never fails
-			have = copy(buf, buf[have-sumBytes:have])
-		}
-		if err != nil {
-			return errors.Is(err, io.EOF) && have == sumBytes && sum.Sum64() == binary.LittleEndian.Uint64(buf)
-		}
+	sum := trailingSum{hash: sumOf(stream)}
+	_, err := io.Copy(&sum, r)
+	return err == nil && sum.verifies()
+}
+
+// trailingSum hashes all that is written to it but the checksum at the end.
+type trailingSum struct {
+	hash hash.Hash64
+	tail []byte
+}
+
+func (t *trailingSum) Write(b []byte) (int, error) {
+	t.tail = append(t.tail, b...)
+	if n := len(t.tail) - sumBytes; n > 0 {
+		_, _ = t.hash.Write(t.tail[:n]) // a hash never fails
+		t.tail = append(t.tail[:0], t.tail[n:]...)
 	}
+	return len(b), nil
+}
+
+func (t *trailingSum) verifies() bool {
+	return len(t.tail) == sumBytes && t.hash.Sum64() == binary.LittleEndian.Uint64(t.tail)
 }
 
 // numbers reads varints and remembers the first error.
 type numbers struct {
 	*bufio.Reader
-	err error
+	reserve reserver
+	err     error
+}
+
+// reserver returns an error if what is being read may not take so many more bytes of memory.
+type reserver func(bytes int) error
+
+// upTo returns a reserver with a limit in bytes.
+func upTo(limit int) reserver {
+	return func(n int) error {
+		if limit -= n; limit < 0 {
+			return errTooLarge
+		}
+		return nil
+	}
+}
+
+// add adds a sequence to a set.
+func (n *numbers) add(into *seqSet, seq uint64) {
+	before := into.bytes
+	if into.add(seq); into.bytes > before && n.err == nil {
+		n.err = n.reserve(into.bytes - before)
+	}
 }
 
 func (n *numbers) uint() uint64 {
@@ -141,8 +172,8 @@ func (n *numbers) full(b []byte) {
 	}
 }
 
-func parseIndex(r *bufio.Reader) (*index, error) {
-	n := &numbers{Reader: r}
+func parseIndex(r *bufio.Reader, reserve reserver) (*index, error) {
+	n := &numbers{Reader: r, reserve: reserve}
 	var head [2]byte
 	n.full(head[:])
 	version := head[1]
@@ -188,7 +219,7 @@ func parseIndex(r *bufio.Reader) (*index, error) {
 			if k := len(x.blocks); k > 0 && x.blocks[k-1].last >= s.first {
 				return nil, errIndex
 			}
-			x.blocks = append(x.blocks, s)
+			x.blocks, n.err = append(x.blocks, s), reserve(16)
 		}
 	}
 	_ = base // times are in the records
@@ -224,7 +255,7 @@ func (n *numbers) set(into *seqSet) {
 			bits := binary.LittleEndian.Uint64(node[8+8*w:])
 			for b := uint64(0); bits != 0; b, bits = b+1, bits>>1 {
 				if bits&1 != 0 {
-					into.add(base + 64*uint64(w) + b)
+					n.add(into, base+64*uint64(w)+b)
 				}
 			}
 		}
@@ -237,8 +268,8 @@ func (n *numbers) set(into *seqSet) {
 //	varint last time; uvarint deleted; 8 bytes checksum of the block's last record
 //
 // and the deleted sequences, as differences to the first, or, since 2.10, as a set.
-func parseBlockIndex(b []byte) (*index, error) {
-	n := &numbers{Reader: bufio.NewReader(bytes.NewReader(b))}
+func parseBlockIndex(r io.Reader, reserve reserver) (*index, error) {
+	n := &numbers{Reader: bufio.NewReader(r), reserve: reserve}
 	var head [2]byte
 	n.full(head[:])
 	if n.err != nil || head[0] != setMagic || head[1] < 1 || head[1] > 2 {
@@ -267,7 +298,9 @@ func parseBlockIndex(b []byte) (*index, error) {
 		if n.err != nil { // there can be fewer
 			break
 		}
-		x.deleted.add(x.first + d)
+		if n.add(&x.deleted, x.first+d); n.err != nil {
+			return nil, n.err
+		}
 	}
 	if x.last >= x.first {
 		x.blocks = []span{{x.first, x.last}}

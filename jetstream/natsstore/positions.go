@@ -56,7 +56,7 @@ func (c *Cluster) advance(x *Consumer, group string) error {
 	if x.State != nil {
 		p.ConsumerState = x.State
 	}
-	if saved, err := parseState(g.snapshot); err == nil && isBehind(p.ConsumerState, saved) {
+	if saved, err := parseState(g.snapshot, upTo(maxSealed)); err == nil && isBehind(p.ConsumerState, saved) {
 		p.ConsumerState, p.known = saved, true
 	}
 	err = g.each(func(work []byte) error { p.apply(work); return nil })

@@ -4,7 +4,10 @@ import "slices"
 
 // seqSet is a set of sequences. For each 65536 of them it has a sorted list, or a
 // bitmap where that is smaller.
-type seqSet struct{ chunks map[uint64]*seqChunk }
+type seqSet struct {
+	chunks map[uint64]*seqChunk
+	bytes  int // of memory, roughly
+}
 
 type seqChunk struct {
 	few  []uint16
@@ -14,6 +17,9 @@ type seqChunk struct {
 // maxFew is where a bitmap takes less memory than a list.
 const maxFew = 4096
 
+// chunkBytes is the memory of an empty chunk, with its entry in the map.
+const chunkBytes = 96
+
 func (s *seqSet) add(seq uint64) {
 	if s.chunks == nil {
 		s.chunks = make(map[uint64]*seqChunk)
@@ -22,6 +28,7 @@ func (s *seqSet) add(seq uint64) {
 	if c == nil {
 		c = new(seqChunk)
 		s.chunks[seq>>16] = c
+		s.bytes += chunkBytes
 	}
 	low := uint16(seq)
 	if c.bits == nil {
@@ -31,6 +38,7 @@ func (s *seqSet) add(seq uint64) {
 		}
 		if len(c.few) < maxFew {
 			c.few = slices.Insert(c.few, i, low)
+			s.bytes += 2
 			return
 		}
 		c.bits = new([1 << 16 / 64]uint64)

@@ -1,6 +1,7 @@
 package natsstore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -181,7 +182,7 @@ func (s *Stream) blockIndex(number uint64) *index {
 			return nil
 		}
 	}
-	x, err := parseBlockIndex(b)
+	x, err := parseBlockIndex(bytes.NewReader(b), upTo(maxSealed))
 	if err != nil {
 		s.note("%s: %v", s.file(number, ".idx"), err)
 		return nil

@@ -44,6 +44,8 @@ type Registrar struct {
 	Log     Logger
 	// Blocks reports whether a stream of a former cluster is about to take the name of a new one.
 	Blocks func(k meta.Key, id string) bool
+	// Admit returns an error if an account's limits leave no room for a new stream.
+	Admit func(account string, c *api.StreamConfig) *api.Error
 
 	changes sync.Mutex // held while the leader checks and lists a stream
 }
@@ -144,6 +146,10 @@ func (r *Registrar) listStream(q *listRequest) *api.Error {
 		q.Entry.Revision = l.Revision + 1
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
+	} else if !q.Offered { // a stream that is on a disk already is never refused for a limit
+		if err := r.Admit(q.Account, config); err != nil {
+			return err
+		}
 	}
 	if r.Streams.Overlaps(q.Account, config) {
 		return api.ErrStreamSubjectOverlap

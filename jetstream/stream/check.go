@@ -29,8 +29,8 @@ type refusal struct {
 func (s *Stream) check(p *publication) *refusal {
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
-	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > entry.MaxMessageBytes && s.isShared() {
-		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
+	if why := checkRecordSize(p, s.isShared()); why != nil {
+		return why
 	}
 	if c.Sealed {
 		return &refusal{err: api.ErrStreamSealed}
@@ -40,14 +40,30 @@ func (s *Stream) check(p *publication) *refusal {
 			return why
 		}
 	}
+	if why := checkSize(p, c); why != nil {
+		return why
+	}
+	if s.failed.Load() != nil {
+		return &refusal{err: api.ErrInsufficientResources}
+	}
+	return nil
+}
+
+// checkRecordSize refuses a message that the store, or the log of a replicated stream, cannot hold.
+func checkRecordSize(p *publication, replicated bool) *refusal {
+	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > entry.MaxMessageBytes && replicated {
+		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
+	}
+	return nil
+}
+
+// checkSize refuses a message or a header that is larger than the stream allows.
+func checkSize(p *publication, c *api.StreamConfig) *refusal {
 	if tooLarge(p, c) {
 		return &refusal{err: api.ErrStreamMessageExceedsMaximum, trace: "maximum payload exceeded"}
 	}
 	if len(p.header) > maxHeaderBytes {
 		return &refusal{err: api.ErrStreamHeaderExceedsMaximum}
-	}
-	if s.failed.Load() != nil {
-		return &refusal{err: api.ErrInsufficientResources}
 	}
 	return nil
 }

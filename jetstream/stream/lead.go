@@ -23,6 +23,7 @@ type leading struct {
 	owners    []owner        // of recs
 	appended  int            // how many of recs have been appended
 	uncounted int64          // accepted bytes not yet included in used
+	restored  uint64         // bytes that a restore has stored since its last commit
 	last      uint64         // the last sequence, those in recs included
 	lastTime  int64          // of the last message, Unix nanoseconds
 	must      bool           // the turn must be committed before it ends

@@ -3,6 +3,7 @@ package stream
 import (
 	"fmt"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -20,7 +21,35 @@ func (s *Stream) BeginRestore() error {
 	return s.change().SetLimits(store.Limits{})
 }
 
-// StoreRestored stores a message under its own sequence.
+// addedHeaderBytes allows for the headers that a server adds to a message after it has checked its
+// size, such as that of a source.
+const addedHeaderBytes = 4 << 10
+
+// CheckRestored returns an error if a message of a backup is too large to have been published.
+func (s *Stream) CheckRestored(rec *store.Record) error {
+	p, c := publication{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
+	if why := checkRecordSize(&p, c.Replicas > 1); why != nil {
+		return why.err
+	}
+	p.header = p.header[min(len(p.header), addedHeaderBytes):]
+	size, limit := int64(len(p.header)+len(p.payload)), s.Env.MaxPayload
+	if account := s.Env.Account.Limits().PayloadBytes; account > 0 && (limit <= 0 || account < limit) {
+		limit = account
+	}
+	if limit > 0 && size > limit {
+		return fmt.Errorf("%w: raise max_payload, which is %d", api.ErrStreamMessageExceedsMaximum, limit)
+	}
+	switch why := checkSize(&p, c); {
+	case why == nil:
+		return nil
+	case tooLarge(&p, c):
+		return fmt.Errorf("%w: raise max_msg_size in the configuration that is restored", why.err)
+	default:
+		return why.err
+	}
+}
+
+// StoreRestored stores a message under its own sequence, and counts it against the limits.
 func (s *Stream) StoreRestored(rec store.Record) error {
 	recs := []store.Record{rec}
 	_, err := s.change().Append(recs, false)
@@ -30,18 +59,25 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 	if err != nil {
 		return fmt.Errorf("message %d: %w", rec.Seq, err)
 	}
-	if s.Messages.State().Bytes-uint64(s.used.Load()) > uncommittedBytes {
-		if err := s.commitChanges(); err != nil {
-			return err
-		}
-		s.countUsage()
+	s.countUsage()
+	if s.restored += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload)); s.restored < uncommittedBytes {
+		return nil
 	}
-	return nil
+	s.restored = 0
+	if err := s.commitChanges(); err != nil {
+		return err
+	}
+	// No upkeep runs yet, and what the backup has deleted again must not fill the disk.
+	for more := true; more && err == nil; {
+		more, err = s.Messages.Maintain(0)
+	}
+	return err
 }
 
 // RemoveRestored removes a restored message that the backup marks as deleted.
 func (s *Stream) RemoveRestored(seq uint64) error {
 	_, err := s.change().Remove(seq, false)
+	s.countUsage()
 	return err
 }
 

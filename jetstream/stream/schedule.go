@@ -159,6 +159,9 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 	if err != nil {
 		return // stored by a server that knows more patterns
 	}
+	if !subject.ValidLiteral(h.ScheduleTarget) {
+		return // out of a backup, or stored before the stream allowed schedules
+	}
 	sc := &schedule{subject: subj, seq: seq, when: when}
 	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
 	if s.schedules == nil {

@@ -18,22 +18,38 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
+// Limits are those of the account and the server that a stream is restored in.
+type Limits interface {
+	// AdmitBytes returns an error if there is no room for size more bytes, which may be negative.
+	AdmitBytes(size int64) error
+	// AdmitConsumer fills in a consumer's defaults, and returns an error if it could not be created.
+	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
+}
+
+// deadBytes is how far a backup in tar form may exceed the storage limits while it is read. It has
+// deleted messages, and names them only behind the messages.
+const deadBytes = 16 << 20
+
 // restore is what is known while an archive is read into a stream.
 type restore struct {
 	stream    *stream.Stream
 	config    *api.StreamConfig
+	limits    Limits
+	overdraft int64 // bytes that may be stored beyond the limits for now
 	sources   sourcePositions
 	consumers []func() error // they need the messages
 }
 
 // Restore reads an archive into a stream that is not yet visible to others. The stream's limits
-// apply only at the end: an archive may contain messages that it declares dead later.
-func Restore(s *stream.Stream, archive io.Reader) error {
-	r := &restore{stream: s, config: s.Config()}
+// apply only at the end: an archive may contain messages that it declares dead later. For the same
+// reason the caller has to check the storage limits once more afterwards.
+func Restore(s *stream.Stream, archive io.Reader, limits Limits) error {
+	r := &restore{stream: s, config: s.Config(), limits: limits}
 	if err := s.BeginRestore(); err != nil {
 		return err
 	}
 	last, err := backup.Read(archive, &backup.Visitor{
+		Tar:      func() { r.overdraft = deadBytes },
 		Message:  r.addMessage,
 		Deleted:  s.RemoveRestored,
 		Index:    r.removeDead,
@@ -51,12 +67,18 @@ func Restore(s *stream.Stream, archive io.Reader) error {
 
 // noteConsumer notes a consumer to be added after the messages.
 func (r *restore) noteConsumer(c *backup.Consumer) error {
+	if c.Config == nil || !api.ValidName(c.Name) {
+		return backup.ErrMalformed
+	}
 	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.Start, Resume: c.Resume, Config: c.Config}
 	r.consumers = append(r.consumers, func() error {
+		if err := r.limits.AdmitConsumer(meta.Name, meta.Config); err != nil {
+			return fmt.Errorf("consumer %.255q: %w", meta.Name, err)
+		}
 		if meta.Start == 0 { // of nats-server
 			return r.addForeignConsumer(meta, c.State)
 		}
-		return r.addConsumer(meta, *c.State)
+		return r.stream.RestoreConsumer(meta, *c.State)
 	})
 	return nil
 }
@@ -110,9 +132,12 @@ func (r *restore) addMessage(m *store.Record) error {
 	if m.Seq > backup.MaxSeq || !subject.Valid(string(m.Subject)) {
 		return fmt.Errorf("message %d: %w", m.Seq, backup.ErrMalformed)
 	}
+	if err := r.stream.CheckRestored(m); err != nil {
+		return fmt.Errorf("message %d: %w", m.Seq, err)
+	}
 	size := int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
-	if r.stream.Env.Host.Refuses(r.config, size) != nil {
-		return api.ErrStorageResourcesExceeded
+	if err := r.limits.AdmitBytes(size - r.overdraft); err != nil {
+		return err
 	}
 	r.sources.noteMessage(m)
 	rec := *m
@@ -127,13 +152,5 @@ func (r *restore) addForeignConsumer(meta *layout.ConsumerMeta, state *store.Con
 	if meta.Created.Year() < 2 {
 		meta.Created = r.stream.Created
 	}
-	return r.addConsumer(meta, positionOf(r.stream.Messages, state, meta, time.Now()))
-}
-
-// addConsumer adds a consumer that goes on from a state.
-func (r *restore) addConsumer(meta *layout.ConsumerMeta, st store.ConsumerState) error {
-	if meta.Config == nil || !api.ValidName(meta.Name) {
-		return backup.ErrMalformed
-	}
-	return r.stream.RestoreConsumer(meta, st)
+	return r.stream.RestoreConsumer(meta, positionOf(r.stream.Messages, state, meta, time.Now()))
 }

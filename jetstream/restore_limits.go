@@ -1,0 +1,111 @@
+package jetstream
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/peers"
+	"github.com/midge-nats/midge/jetstream/stream"
+)
+
+// A restore that finds no room checks again for between one and three times roomTimeout. Replicas
+// of a stream that was just deleted go meanwhile. Restores that compete for the room give up at
+// different times, so that one of them gets it.
+const (
+	roomTimeout = 250 * time.Millisecond
+	restorePoll = 20 * time.Millisecond
+)
+
+// restoreLimits holds what an archive brings to the limits of publishes and of new consumers. It
+// implements takeover.Limits.
+type restoreLimits struct {
+	tenant *tenant
+	stream *stream.Stream
+
+	// unreplicated is this restore's part of tenant.unreplicated, in bytes.
+	unreplicated int64
+	// elsewhere is what the account had on other servers when they were asked, nil before that. What
+	// they report by themselves is a second old, in which a restore can store any amount.
+	elsewhere *peers.UsageByTier
+}
+
+// AdmitBytes implements takeover.Limits.
+func (l *restoreLimits) AdmitBytes(size int64) error {
+	t, c := l.tenant, l.stream.Config()
+	others := int64(l.stream.Messages.State().Bytes) * int64(c.Replicas-1)
+	t.unreplicated.Add(c, others-l.unreplicated)
+	l.unreplicated = others
+
+	err := t.checkStorage(c, size, l.notHere)
+	if err == nil {
+		return nil
+	}
+	if t.engine.shared.Load() == nil && t.uploads.Load() == 1 {
+		return err
+	}
+	for deadline := time.Now().Add(roomTimeout + rand.N(2*roomTimeout)); time.Now().Before(deadline) && t.pause(restorePoll); {
+		l.elsewhere = nil
+		if err = t.checkStorage(c, size, l.notHere); err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+// notHere returns the account's bytes in a tier that are on other servers, or will be.
+func (l *restoreLimits) notHere(tier int) int64 {
+	if l.elsewhere == nil {
+		l.elsewhere = new(l.tenant.usageElsewhere())
+	}
+	kind, stored := l.stream.Config().Storage, l.elsewhere[tier].Storage
+	if kind == api.MemoryStorage {
+		stored = l.elsewhere[tier].Memory
+	}
+	return int64(stored) + l.tenant.unreplicated.Here(tier).Of(kind)
+}
+
+// admitTotal returns an error if the complete stream exceeds a limit, with what the other servers
+// have now.
+func (l *restoreLimits) admitTotal() error {
+	if l.stream.Messages.State().Bytes == 0 {
+		return nil
+	}
+	l.elsewhere = nil
+	return l.AdmitBytes(0)
+}
+
+// release stops counting the replicas in advance.
+func (l *restoreLimits) release() { l.tenant.unreplicated.Add(l.stream.Config(), -l.unreplicated) }
+
+// AdmitConsumer implements takeover.Limits.
+func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) error {
+	if l.stream.Consumer(name) != nil {
+		return api.ErrConsumerAlreadyExists
+	}
+	env := l.tenant.consumerEnv(l.stream)
+	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
+		cfg.Replicas = 0 // the stream may be restored with other replicas than it had
+	}
+	stays := cfg.InactiveThreshold == 0
+	if err := cfg.Prepare(&env, false); err != nil {
+		return err
+	}
+	if stays { // a default would delete a consumer that had none
+		cfg.InactiveThreshold = 0
+	}
+	if err := l.tenant.admitConsumer(l.stream, name, cfg); err != nil {
+		return err
+	}
+	return nil
+}
+
+// pause waits for d, and reports whether the account still has JetStream.
+func (t *tenant) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-t.quit:
+		return false
+	}
+}

@@ -1,0 +1,342 @@
+package jetstream
+
+import (
+	"archive/tar"
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/natsstore/samples"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// backupContents is a stream to be written in either format.
+type backupContents struct {
+	messages, size  int
+	subject, header string
+	consumers       []map[string]any
+}
+
+// entries returns the backup as nats-server 2.15 and midge write it.
+func (c backupContents) entries(t *testing.T) []byte {
+	text := []byte(archiveMagic)
+	for _, cfg := range c.consumers {
+		body, err := json.Marshal(map[string]any{"config": cfg})
+		must(t, err)
+		text = (&archiveEntry{name: fmt.Sprint("consumers/", cfg["durable_name"]), payload: body}).append(text)
+	}
+	for i := range c.messages {
+		text = binary.AppendVarint(binary.AppendUvarint(text, uint64(len(c.subject))), 1)
+		for _, n := range []int{i + 1, len(c.header), c.size} {
+			text = binary.AppendUvarint(text, uint64(n))
+		}
+		text = append(append(text, c.subject+c.header...), make([]byte, c.size)...)
+	}
+	return archive(string(text), archiveEntry{})
+}
+
+// tar returns the backup as nats-server wrote it before 2.15.
+func (c backupContents) tar(t *testing.T) []byte {
+	var block []byte
+	for i := range c.messages {
+		block = samples.AppendRecord(block, "S-1", uint64(i+1), 1, c.subject, c.header, string(make([]byte, c.size)))
+	}
+	files := []tarFile{{name: "msgs/1.blk", data: block}}
+	for _, cfg := range c.consumers {
+		body, err := json.Marshal(cfg)
+		must(t, err)
+		files = append(files, tarFile{name: fmt.Sprint("obs/", cfg["durable_name"], "/meta.inf"), data: body})
+	}
+	return tarOf(t, files...)
+}
+
+// tarFile is data, followed by megabytes of one repeated pattern.
+type tarFile struct {
+	name      string
+	data      []byte
+	megabytes int
+	pattern   string
+}
+
+// tarOf packs the files of a stream S, whose own configuration has no limits.
+func tarOf(t *testing.T, files ...tarFile) []byte {
+	var out bytes.Buffer
+	packer := s2.NewWriter(&out, s2.WriterConcurrency(1))
+	w := tar.NewWriter(packer)
+	for _, f := range append([]tarFile{{name: "meta.inf", data: []byte(`{"name":"S","subjects":["$JS.API.>"]}`)}}, files...) {
+		filler := bytes.Repeat([]byte(f.pattern), 1<<20/max(len(f.pattern), 1))
+		must(t, w.WriteHeader(&tar.Header{Name: f.name, Size: int64(len(f.data) + f.megabytes*len(filler))}))
+		_, err := w.Write(f.data)
+		for i := 0; i < f.megabytes && err == nil; i++ {
+			_, err = w.Write(filler)
+		}
+		must(t, err)
+	}
+	must(t, errors.Join(w.Close(), packer.Close()))
+	return out.Bytes()
+}
+
+// beginRestore returns the subject for the chunks.
+func (b *bench) beginRestore(cfg streamConfig) (string, error) {
+	var a api.RestoreResponse
+	err := b.call(fmt.Sprint("STREAM.RESTORE.", cfg["name"]), map[string]any{"config": cfg, "state": map[string]any{}}, &a)
+	return a.DeliverSubject, err
+}
+
+// upload sends an archive and its end.
+func (b *bench) upload(to string, data []byte) error {
+	for {
+		n := min(len(data), 64<<10)
+		if _, err := b.ask(to, "", data[:n]).ack(); err != nil || n == 0 {
+			return err
+		}
+		data = data[n:]
+	}
+}
+
+func (b *bench) restore(cfg streamConfig, data []byte) error {
+	to, err := b.beginRestore(cfg)
+	if err != nil {
+		return err
+	}
+	return b.upload(to, data)
+}
+
+// expectNothingOfS checks that a refused restore has left no stream, file or usage.
+func expectNothingOfS(t *testing.T, b *bench, disk *vfs.Mem) {
+	t.Helper()
+	if _, err := b.streamInfo("S"); code(err) != 10059 {
+		t.Errorf("the stream is there: %v", err)
+	}
+	for _, file := range disk.Files() {
+		if strings.Contains(file, "/S/") {
+			t.Errorf("%s is left", file)
+		}
+	}
+	if u := b.engine.tenant("APP").usageHere(0); u.Storage+u.Memory != 0 || u.Consumers != 0 || b.engine.disk.Load()+b.engine.memory.Load() != 0 {
+		t.Errorf("the account still uses %+v", u)
+	}
+}
+
+func consumerOf(name string, more ...any) map[string]any {
+	cfg := map[string]any{"durable_name": name, "ack_policy": "explicit"}
+	for i := 0; i < len(more); i += 2 {
+		cfg[more[i].(string)] = more[i+1]
+	}
+	return cfg
+}
+
+// refusedRestore is a restore beside another stream, which has the subject "other" and reserves
+// 100 KB. The account may store 1 MB.
+type refusedRestore struct {
+	name, want string
+	account    func(*api.AccountLimits)
+	server     func(*Options)
+	config     streamConfig
+	backup     backupContents
+}
+
+func refusedRestores() []refusedRestore {
+	unlimited := func(l *api.AccountLimits) { l.MaxStore, l.MaxMemory = -1, -1 }
+	small := func(o *Options) { o.MaxStore, o.MaxMemory = 1<<20, 1<<20 }
+	with := func(c ...map[string]any) backupContents { return backupContents{consumers: c} }
+	large, one := backupContents{messages: 200, size: 10_000, subject: "a.1"}, backupContents{messages: 1, size: 10_000, subject: "a.1"}
+	two := with(consumerOf("A"), consumerOf("B"))
+	return []refusedRestore{
+		{name: "account storage", want: "resource limits exceeded for account", backup: large},
+		{name: "server storage", want: "insufficient resources", account: unlimited, server: small, backup: large},
+		{name: "account reservation", want: "resources available", config: streamConfig{"max_bytes": 1_000_000}},
+		{name: "server reservation", want: "resources available", account: unlimited, server: small, config: streamConfig{"max_bytes": 1_000_000}},
+		{name: "overflowing reservation", want: "resources available", config: streamConfig{"max_bytes": math.MaxInt64}},
+		{name: "max_streams", want: "maximum number of streams", account: func(l *api.AccountLimits) { l.MaxStreams = 1 }},
+		{name: "max_bytes_required", want: "max bytes set", account: func(l *api.AccountLimits) { l.MaxBytesRequired = true }},
+		{name: "subject overlap", want: "subjects overlap", config: streamConfig{"subjects": []string{"other"}}},
+		{name: "replicas", want: "cannot be negative", config: streamConfig{"num_replicas": -1}},
+		{name: "max_msg_size", want: "raise max_msg_size", config: streamConfig{"max_msg_size": 9999}, backup: one},
+		{name: "max_payload", want: "raise max_payload", server: func(o *Options) { o.MaxPayload = 9999 }, backup: one},
+		{name: "header size", want: "header size exceeds", backup: backupContents{messages: 1, subject: "a.1", header: headerBlock("A", strings.Repeat("x", 80_000))}},
+		{name: "bad subject", want: "malformed", backup: backupContents{messages: 1, subject: "a.1 b\r\n"}},
+		{name: "account max_consumers", want: "maximum consumers", account: func(l *api.AccountLimits) { l.MaxConsumers = 1 }, backup: two},
+		{name: "stream max_consumers", want: "maximum consumers", config: streamConfig{"max_consumers": 1}, backup: two},
+		{name: "server max_consumers", want: "maximum consumers", server: func(o *Options) { o.Limits.DefaultMaxConsumers = 1 }, backup: two},
+		{name: "max_ack_pending", want: "exceeds system limit", account: func(l *api.AccountLimits) { l.MaxAckPending = 5 }, backup: with(consumerOf("A", "max_ack_pending", 6))},
+		{name: "delivery cycle", want: "forms a cycle", backup: with(consumerOf("A", "deliver_subject", "a.1"))},
+		{name: "heartbeat", want: ">= 100ms", backup: with(consumerOf("A", "deliver_subject", "d", "idle_heartbeat", 1))},
+		{name: "filter", want: "filter subject is not valid", backup: with(consumerOf("A", "filter_subject", "a..b"))},
+		{name: "consumer name", want: "too long", backup: with(consumerOf(strings.Repeat("n", 256)))},
+		{name: "work queue overlap", want: "not unique", config: streamConfig{"retention": "workqueue"},
+			backup: with(consumerOf("A", "filter_subject", "a.*"), consumerOf("B", "filter_subject", "a.1"))},
+	}
+}
+
+// What a create or a publish would refuse is refused in a backup too, and leaves nothing behind. The
+// configuration of the request counts, not the one inside a tar archive. [J-121]
+func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
+	for _, c := range refusedRestores() {
+		for _, storage := range []string{"file", "memory"} {
+			for format, data := range map[string][]byte{"entries": c.backup.entries(t), "tar": c.backup.tar(t)} {
+				t.Run(c.name+"/"+storage+"/"+format, func(t *testing.T) {
+					disk := vfs.NewMem()
+					b := startBench(t, disk, c.server)
+					must(t, b.createStream(streamConfig{"name": "other", "storage": storage, "max_bytes": 100_000}))
+					limits := api.Unlimited
+					if limits.MaxStore, limits.MaxMemory = 1<<20, 1<<20; c.account != nil {
+						c.account(&limits)
+					}
+					must(t, b.engine.Enable(b.account, limits, nil))
+					cfg := streamConfig{"name": "S", "subjects": []string{"a.*"}, "storage": storage}
+					maps.Copy(cfg, c.config)
+					if err := b.restore(cfg, data); !strings.Contains(fmt.Sprint(err), c.want) {
+						t.Errorf("got %v, want %q", err, c.want)
+					}
+					expectNothingOfS(t, b, disk)
+
+					must(t, b.call("STREAM.DELETE.other", nil, nil))
+					good := backupContents{messages: 100, size: 9000, subject: "a.1", consumers: []map[string]any{consumerOf("A")}}
+					must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "storage": storage, "max_bytes": 1_000_000}, good.tar(t)))
+					if s, err := b.streamInfo("S"); err != nil || s.State.Messages != 100 || s.State.Consumers != 1 || s.Config.Subjects[0] != "a.*" {
+						t.Errorf("a good backup afterwards: %+v, %v", s, err)
+					}
+				})
+			}
+		}
+	}
+}
+
+// Of five restores that have all begun, as many succeed as the account has room for. [J-121]
+func TestFiveRestoresAtOnce(t *testing.T) {
+	for name, c := range map[string]struct{ maxStreams, maxBytes, messages int }{
+		"max_streams": {maxStreams: 2}, "reservations": {maxBytes: 400_000}, "storage": {messages: 40},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), nil)
+			limits := api.Unlimited
+			limits.MaxStore, limits.MaxStreams = 1<<20, c.maxStreams
+			must(t, b.engine.Enable(b.account, limits, nil))
+			data := backupContents{messages: c.messages, size: 10_000, subject: "a"}.entries(t)
+			var subjects []string
+			for i := range 5 {
+				to, err := b.beginRestore(streamConfig{"name": fmt.Sprint("S", i), "max_bytes": c.maxBytes})
+				must(t, err)
+				subjects = append(subjects, to)
+			}
+			var ends []*inboxOf
+			for _, to := range subjects {
+				b.ask(to, "", data)
+				ends = append(ends, b.ask(to, "", nil))
+			}
+			restored := 0
+			for _, end := range ends {
+				if _, err := end.ack(); err == nil {
+					restored++
+				} else if code(err) != 10062 {
+					t.Error(err)
+				}
+			}
+			u := b.engine.tenant("APP").usageHere(0)
+			// Restores that give up at the same moment may leave room unused.
+			if restored > 2 || restored < 2 && c.messages == 0 || u.Streams != restored || int(u.Storage)/400_000 != restored*c.messages/40 {
+				t.Errorf("%d were restored, and the account has %+v", restored, u)
+			}
+		})
+	}
+}
+
+func TestRestoresOfAnAccountAreLimited(t *testing.T) {
+	b := startBench(t, vfs.NewMem(), nil)
+	var last string
+	for i := range maxRestores {
+		var err error
+		last, err = b.beginRestore(streamConfig{"name": fmt.Sprint("S", i)})
+		must(t, err)
+	}
+	if _, err := b.beginRestore(streamConfig{"name": "S"}); !strings.Contains(fmt.Sprint(err), "restores running") {
+		t.Errorf("one too many: %v", err)
+	}
+	must(t, b.upload(last, backupContents{}.entries(t)))
+	must(t, b.restore(streamConfig{"name": "S"}, backupContents{}.entries(t)))
+}
+
+// A backup of a few kilobytes cannot make the server allocate hundreds of megabytes, also in an
+// account without limits. [J-121]
+func TestRestoreBoundsWhatItUnpacks(t *testing.T) {
+	pending := binary.AppendUvarint([]byte{22, 2, 0, 0, 1, 1}, 2<<20)
+	fullSet := binary.LittleEndian.AppendUint32([]byte{11, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 22, 2}, math.MaxUint32)
+	consumer := tarFile{name: "obs/C/meta.inf", data: []byte(`{}`)}
+	entry := func(name, text string) []byte {
+		return archive(archiveMagic, archiveEntry{name: name, payload: []byte(text)}, archiveEntry{})
+	}
+	for name, data := range map[string][]byte{
+		"index":            tarOf(t, tarFile{name: "msgs/index.db", megabytes: 200, pattern: "\x00"}),
+		"deleted in index": tarOf(t, tarFile{name: "msgs/index.db", data: fullSet, megabytes: 200, pattern: "\x00"}),
+		"index of a block": tarOf(t, tarFile{name: "msgs/1.idx", megabytes: 120, pattern: "\x00"}),
+		"block":            tarOf(t, tarFile{name: "msgs/1.blk", megabytes: 120, pattern: "\x00"}),
+		"compressed block": tarOf(t, tarFile{name: "msgs/1.blk", data: []byte("cmp\x01"), megabytes: 120, pattern: "\x00"}),
+		"unknown file":     tarOf(t, tarFile{name: "other", megabytes: 200, pattern: "\x00"}),
+		"configuration":    tarOf(t, tarFile{name: "meta.inf", megabytes: 60, pattern: " "}),
+		"errors":           tarOf(t, tarFile{name: "errors.txt", megabytes: 60, pattern: "x"}),
+		"consumer file":    tarOf(t, consumer, tarFile{name: "obs/C/o.dat", megabytes: 200, pattern: "\x00"}),
+		"pending messages": tarOf(t, consumer, tarFile{name: "obs/C/o.dat", data: pending, megabytes: 7, pattern: "\x01"}),
+		"state entry":      entry("state.json", `{"deleted":[`+strings.Repeat("1,", 15<<20)+`1]}`),
+		"consumer entry":   entry("consumers/C", `{"config":{},"state":{"pending":{`+strings.Repeat(`"1":{},`, 1<<20)+`"2":{}}}}`),
+		"filters":          entry("consumers/C", `{"config":{"filter_subjects":[`+strings.Repeat(`"",`, 4<<20)+`""]}}`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := vfs.NewMem()
+			b := startBench(t, disk, nil)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			err := b.restore(streamConfig{"name": "S"}, data)
+			runtime.ReadMemStats(&after)
+			if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; code(err) != 10062 || allocated > 100 {
+				t.Errorf("%d bytes made the server allocate %d MB: %v", len(data), allocated, err)
+			}
+			expectNothingOfS(t, b, disk)
+		})
+	}
+}
+
+// Old backups have deleted messages, and blocks that are larger than what is read at once. Neither
+// is held against the account. [J-121]
+func TestRestoreOfLargeBlockWithDeletedMessages(t *testing.T) {
+	b := startBench(t, vfs.NewMem(), nil)
+	limits := api.Unlimited
+	limits.MaxStore = 4 << 20
+	must(t, b.engine.Enable(b.account, limits, nil))
+	const written, deleted = 190, 160
+	var block, tombstones []byte
+	for seq := uint64(1); seq <= written; seq++ {
+		block = samples.AppendRecord(block, "S-1", seq, 1, "S", "", strings.Repeat("x", 100_000))
+		if seq <= deleted {
+			tombstones = samples.AppendRecord(tombstones, "S-2", seq|samples.Tombstone, 1, "", "", "")
+		}
+	}
+	must(t, b.restore(streamConfig{"name": "S"}, tarOf(t, tarFile{name: "msgs/1.blk", data: block}, tarFile{name: "msgs/2.blk", data: tombstones})))
+	if s, err := b.streamInfo("S"); err != nil || s.State.Messages != written-deleted || s.State.LastSeq != written {
+		t.Errorf("restored: %+v, %v", s.State, err)
+	}
+}
+
+// A schedule in a backup cannot store messages under a subject that no publisher could use.
+func TestRestoredScheduleNeedsAValidTarget(t *testing.T) {
+	for target, want := range map[string]int{"a.2": 1, "a.2 b": 0, "": 0} {
+		b := startBench(t, vfs.NewMem(), nil)
+		header := headerBlock("Nats-Schedule", "@every 1h", "Nats-Schedule-Target", target)
+		must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_msg_schedules": true}, backupContents{messages: 1, subject: "a.1", header: header}.entries(t)))
+		s, got := b.engine.tenant("APP").stream("S"), 0
+		must(t, s.Inspect(func() { got = len(s.Messages.Consumers()) })) // one for each schedule's next time
+		if got != want {
+			t.Errorf("target %q: %d schedules, want %d", target, got, want)
+		}
+	}
+}
