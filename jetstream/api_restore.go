@@ -93,6 +93,8 @@ func (rs *restore) run() {
 	rs.receiver.Close(err != nil)
 	if err != nil {
 		a.Error = api.ErrStreamRestore.With(err)
+	} else if await := rs.engine.opts.AwaitInterest; await != nil {
+		await(rs.tenant.account) // or the client's first publish may meet "no responders"
 	}
 	if body, jsonErr := json.Marshal(a); jsonErr == nil {
 		rs.receiver.Answer(body)

@@ -19,5 +19,5 @@ func IsRepeatable(typ string) bool {
 
 // ChangesSubjects reports whether a call of that type changes which subjects are served.
 func ChangesSubjects(typ string) bool {
-	return slices.Contains([]string{"stream_create", "stream_update", "stream_delete", "consumer_create", "consumer_delete"}, typ)
+	return slices.Contains([]string{"stream_create", "stream_update", "stream_delete", "stream_restore", "consumer_create", "consumer_delete"}, typ)
 }
