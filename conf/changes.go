@@ -84,6 +84,10 @@ func (c *Changes) compareOther(old, next *Options) {
 		state = "enabled"
 	}
 	c.addIf(tlsChanged(old, next), "tls", state)
+	c.addIf(differ(old.OCSPConfig, next.OCSPConfig), "OCSP")
+	if differ(old.OCSPCacheConfig, next.OCSPCacheConfig) {
+		c.Lines = append(c.Lines, "Reloaded OCSP peer cache")
+	}
 	c.addIf(old.WriteDeadline != next.WriteDeadline, "write_deadline", next.WriteDeadline)
 	c.addIf(old.MaxTracedMsgLen != next.MaxTracedMsgLen, "max_traced_msg_len", next.MaxTracedMsgLen)
 	c.addIf(old.ConnectErrorReports != next.ConnectErrorReports, "connect_error_reports", next.ConnectErrorReports)

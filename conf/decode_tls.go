@@ -53,7 +53,7 @@ func init() {
 
 		"connection_rate_limit":        number(func(t *T) *int64 { return &t.RateLimit }),
 		"allow_insecure_cipher_suites": ignored[T]("insecure suites in cipher_suites are always refused"),
-		"ocsp_peer":                    ignored[T](whyLater),
+		"ocsp_peer":                    decodeOCSPPeer,
 		"cert_store":                   refused[T](remedyCertStore),
 		"cert_match":                   refused[T](remedyCertStore),
 		"cert_match_by":                refused[T](remedyCertStore),

@@ -10,7 +10,6 @@ import (
 // The reasons for options that are accepted and not used.
 const (
 	whyInternal = "it tunes something that midge does not have"
-	whyLater    = "this version of midge does not have it"
 )
 
 // topLevel has the fields at the top of a configuration file.
@@ -67,6 +66,9 @@ func init() { //nolint:funlen // a table
 		"resolver_tls": func(d *decoder, o *O, f *field) {
 			if t, cfg := d.tlsBlock(f, tlsFields); t != nil {
 				o.ResolverTLS = cfg
+				if t.VerifiesOCSP() {
+					d.fail(f.Pos, "ocsp_peer is not supported in resolver_tls: remove it; pinned_certs can restrict the resolver's certificate")
+				}
 			}
 		},
 
@@ -74,8 +76,8 @@ func init() { //nolint:funlen // a table
 
 		"tls":                     decodeClientTLS,
 		"allow_non_tls":           flag(func(o *O) *bool { return &o.AllowNonTLS }),
-		"ocsp":                    ignored[O](whyLater),
-		"ocsp_cache":              ignored[O](whyLater),
+		"ocsp":                    decodeOCSP,
+		"ocsp_cache":              decodeOCSPCache,
 		"max_connections":         func(d *decoder, o *O, f *field) { d.maxConnections(o, f) },
 		"max_subscriptions":       number(func(o *O) *int { return &o.MaxSubs }),
 		"max_sub_tokens":          decodeSubTokens,

@@ -17,6 +17,7 @@ type TLS struct {
 	RateLimit                 int64
 	HandshakeFirst            bool
 	Fallback                  time.Duration
+	OCSPPeer                  *OCSPPeer // nil without ocsp_peer
 	Pos                       Pos
 }
 

@@ -104,6 +104,10 @@ type Options struct {
 	TLSHandshakeFirstFallback time.Duration
 	AllowNonTLS               bool
 
+	// OCSP, for all tls blocks; nil for the defaults. ocsp_peer is in each block.
+	OCSPConfig      *OCSPConfig
+	OCSPCacheConfig *OCSPResponseCacheConfig
+
 	// Log.
 	NoLog           bool
 	NoSigs          bool

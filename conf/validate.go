@@ -16,7 +16,7 @@ import (
 func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
-		o.checkCluster, o.checkGateway, o.checkLeafs, o.checkStreams, o.checkWebsocket, o.checkMQTT, o.checkOTLP,
+		o.checkCluster, o.checkGateway, o.checkLeafs, o.checkStreams, o.checkWebsocket, o.checkMQTT, o.checkOTLP, o.checkOCSP,
 		o.checkEffective,
 	} {
 		if err := check(); err != nil {

@@ -89,9 +89,15 @@ func (c *Conn) handleInfo(arg []byte) error {
 	if err != nil {
 		return err
 	}
-	switch {
-	case c.registered.Load():
+	if c.registered.Load() {
 		return c.handleLaterInfo(info)
+	}
+	if check := c.manager.deps.CheckStaple; check != nil {
+		if err := check(c.conn, info); err != nil {
+			return err
+		}
+	}
+	switch {
 	case c.Outbound():
 		return c.handleGreeting(info)
 	case info.Gateway == "" || info.GatewayCmd != 0:

@@ -25,6 +25,9 @@ type Deps struct {
 	System func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
+	// CheckStaple returns an error if another server, by its first INFO, should have stapled.
+	// It may be nil.
+	CheckStaple func(*core.Conn, *protocol.Info) error
 	// ClusterURLs are the gateway addresses of the other servers of the cluster.
 	ClusterURLs func() []string
 	// InCluster reports whether a server of the cluster has a name.
@@ -229,6 +232,7 @@ func (m *Manager) info() []byte {
 		GitCommit: base.GitCommit, Headers: true, MaxPayload: base.MaxPayload, AuthRequired: m.settings().Username != "",
 		TLSRequired: m.settings().TLS != nil, TLSVerify: m.settings().TLS != nil, Gateway: m.settings().Name,
 		GatewayURLs: m.clusterURLs(), GatewayURL: m.URL(), GatewayNewReply: true, GatewayIOM: true,
+		CanStaple: m.settings().TLS != nil,
 	}
 	i.Host, i.Port = m.address()
 	return i.Marshal()

@@ -48,6 +48,10 @@ type Info struct {
 	Import *SubjectPermission `json:"import,omitempty"`
 	Export *SubjectPermission `json:"export,omitempty"`
 
+	// CanStaple is midge's own, on routes and gateways with TLS: the sender is not one of
+	// the releases that could not staple. [V-11]
+	CanStaple bool `json:"midge_can_staple,omitempty"`
+
 	// Routes. [route.md 3.1]
 	LeafOrigin      bool   `json:"lnoc,omitempty"`
 	LeafOriginUnsub bool   `json:"lnocu,omitempty"`

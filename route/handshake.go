@@ -141,6 +141,11 @@ func (c *Conn) handleInfo(arg []byte) error {
 		return link.CloseSilently(protocol.DuplicateServerName)
 	}
 	if !c.negotiated {
+		if check := c.manager.deps.CheckStaple; check != nil {
+			if err := check(c.conn, info); err != nil {
+				return err
+			}
+		}
 		if info.AuthRequired {
 			c.guardedBy = info.ServerID
 		}

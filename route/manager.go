@@ -23,6 +23,9 @@ type Deps struct {
 	System func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
+	// CheckStaple returns an error if another server, by its first INFO, should have stapled.
+	// It may be nil.
+	CheckStaple func(*core.Conn, *protocol.Info) error
 	// Known reports whether an account exists, even if it has not been used here yet.
 	Known func(account string) bool
 	// ClientURLs are where clients reach this server.
@@ -193,6 +196,7 @@ func (m *Manager) info() *protocol.Info {
 	i.Headers = true
 	i.AuthRequired = m.settings().Username != ""
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
+	i.CanStaple = i.TLSRequired
 	i.Cluster, i.Dynamic = m.settings().Name, m.settings().Dynamic
 	i.Import, i.Export = m.Permissions()
 	i.LeafOrigin, i.LeafOriginUnsub, i.LeafNoOrigin = true, true, true

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
 	"github.com/midge-nats/midge/internal/link"
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/revocation"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -17,6 +19,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 	return gateway.New(gateway.Deps{
 		Broker: s.broker, Info: newInfo(s.baseInfo), System: s.systemAccount, ClusterURLs: s.gatewayURLs, InCluster: s.inCluster,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
+		CheckStaple: s.stapleCheck(revocation.Gateway),
 		Authorize: func(user, password string) bool {
 			return acceptsLink(s.getOpts().Gateway.Users(), user, password)
 		},
@@ -33,7 +36,7 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		Network: network(opts),
 		Name:    g.Name, Host: g.Host, Port: g.Port, Advertise: g.Advertise,
 		AuthTimeout: seconds(g.AuthTimeout),
-		TLS:         g.TLSConfig, TLSTimeout: seconds(g.TLSTimeout), KnownOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
+		TLS:         g.TLSConfig, TLSTimeout: revocation.DialTimeout(g.TLSBlock, seconds(g.TLSTimeout)), KnownOnly: g.TLSBlock != nil && g.TLSBlock.KnownURLs,
 		ConnectRetries: g.ConnectRetries, ConnectBackoff: g.ConnectBackoff, Reports: reports(opts),
 		RejectUnknown: g.RejectUnknown, PingInterval: opts.PingInterval, PingMax: opts.MaxPingsOut,
 		MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending, WriteDeadline: opts.WriteDeadline,
@@ -43,7 +46,8 @@ func gatewaySettings(opts *Options) *gateway.Settings {
 		set.WriteDeadline = g.WriteDeadline
 	}
 	for _, r := range g.Gateways {
-		set.Remotes = append(set.Remotes, gateway.Remote{Name: r.Name, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: seconds(r.TLSTimeout)})
+		timeout := revocation.DialTimeout(r.TLSBlock, seconds(cmp.Or(r.TLSTimeout, g.TLSTimeout)))
+		set.Remotes = append(set.Remotes, gateway.Remote{Name: r.Name, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: timeout})
 	}
 	return set
 }

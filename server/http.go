@@ -96,8 +96,16 @@ func (w debugWriter) Write(line []byte) (int, error) {
 // monitoringTLS returns a callback for the current certificates, which a reload may
 // change. If it removes them all, those of the start remain.
 func (s *Server) monitoringTLS(first *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
-	return func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		cfg := cmp.Or(s.getOpts().TLSConfig, first).Clone()
+	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		cfg := cmp.Or(s.getOpts().TLSConfig, first)
+		if cfg.GetConfigForClient != nil { // it adds the staples
+			own, err := cfg.GetConfigForClient(hello)
+			if err != nil {
+				return nil, err
+			}
+			cfg = cmp.Or(own, cfg)
+		}
+		cfg = cfg.Clone()
 		cfg.ClientAuth = tls.NoClientCert
 		return cfg, nil
 	}

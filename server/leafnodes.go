@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/internal/link"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/revocation"
 	"github.com/midge-nats/midge/internal/textfile"
 	"github.com/midge-nats/midge/leafnode"
 	"github.com/nats-io/jwt/v2"
@@ -104,7 +105,7 @@ func leafCompression(mode string, rtt []time.Duration) link.Compression {
 
 func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote, error) {
 	remote := &leafnode.Remote{
-		Config: r, Account: r.LocalAccount, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: seconds(r.TLSTimeout),
+		Config: r, Account: r.LocalAccount, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: revocation.DialTimeout(r.TLSBlock, seconds(r.TLSTimeout)),
 		HandshakeFirst: r.TLSBlock != nil && r.TLSBlock.HandshakeFirst, Hub: r.Hub,
 		Compression: leafCompression(r.Compression, r.CompressionRTT), DenyImports: r.DenyImports, DenyExports: r.DenyExports, NoRandomize: r.NoRandomize,
 		IgnoreDiscovered: r.IgnoreDiscovered, Isolate: r.Isolate, RequestIsolation: r.RequestIsolation,
@@ -199,12 +200,12 @@ func (s *Server) leafInfo() monitor.LeafInfo {
 		return monitor.LeafInfo{}
 	}
 	i := monitor.LeafInfo{Host: l.Host, AuthTimeout: l.AuthTimeout, TLSTimeout: l.TLSTimeout, TLSRequired: l.TLSConfig != nil,
-		TLSVerify: l.TLSConfig != nil && l.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert}
+		TLSVerify: l.TLSConfig != nil && l.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert, OCSPPeer: l.TLSBlock.VerifiesOCSP()}
 	if l.Port != 0 {
 		i.Port = s.leafnodes.Port()
 	}
 	for _, r := range l.Remotes {
-		info := monitor.LeafRemoteInfo{LocalAccount: cmp.Or(r.LocalAccount, core.GlobalAccount), TLSTimeout: r.TLSTimeout}
+		info := monitor.LeafRemoteInfo{LocalAccount: cmp.Or(r.LocalAccount, core.GlobalAccount), TLSTimeout: r.TLSTimeout, OCSPPeer: r.TLSBlock.VerifiesOCSP()}
 		if r.TLSConfig != nil {
 			info.TLSTimeout = cmp.Or(r.TLSTimeout, conf.DefaultTLSTimeout)
 		}

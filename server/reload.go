@@ -78,6 +78,10 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	if err != nil {
 		return err
 	}
+	ocsp, err := s.prepareRevocation(next) // before anything uses the TLS configurations
+	if err != nil {
+		return err
+	}
 	links, err := newLinkSettings(next)
 	if err != nil {
 		return err
@@ -89,6 +93,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	if err := s.switchStreams(old, next); err != nil {
 		return err
 	}
+	s.revocation.Apply(ocsp)
 	s.applyOptions(old, next, st)
 	export()
 	s.applyLinks(links)

@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/link"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/revocation"
 	"github.com/midge-nats/midge/route"
 	"github.com/nats-io/nkeys"
 )
@@ -27,6 +28,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		Known: func(account string) bool {
 			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
 		},
+		CheckStaple: s.stapleCheck(revocation.Router),
 		Authorize: func(user, password string) bool {
 			return acceptsLink(s.getOpts().Cluster.Users(), user, password)
 		},
@@ -56,7 +58,7 @@ func routeSettings(opts *Options) (*route.Settings, error) {
 		Network: network(opts),
 		Name:    c.Name, Host: c.Host, Port: c.Port, Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 		AuthTimeout: seconds(c.AuthTimeout),
-		TLS:         c.TLSConfig, TLSTimeout: seconds(c.TLSTimeout), KnownOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
+		TLS:         c.TLSConfig, TLSTimeout: revocation.DialTimeout(c.TLSBlock, seconds(c.TLSTimeout)), KnownOnly: c.TLSBlock != nil && c.TLSBlock.KnownURLs,
 		Routes: opts.Routes, ConnectRetries: c.ConnectRetries, ConnectBackoff: c.ConnectBackoff, Reports: reports(opts),
 		Compression:  link.Compression{Mode: c.Compression, RTT: c.CompressionRTT},
 		PingInterval: cmp.Or(c.PingInterval, opts.PingInterval), PingMax: cmp.Or(c.MaxPingsOut, opts.MaxPingsOut), MaxControlLine: int(opts.MaxControlLine),

@@ -21,6 +21,7 @@ import (
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/revocation"
 	"github.com/midge-nats/midge/internal/system"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/leafnode"
@@ -54,6 +55,7 @@ type Server struct {
 	routes        *route.Manager   // nil without a cluster
 	gateways      *gateway.Manager // nil without gateways
 	leafnodes     *leafnode.Manager
+	revocation    *revocation.Manager
 	started       time.Time
 	exporter      SpanExporter // nil unless the program wants one
 
@@ -61,6 +63,8 @@ type Server struct {
 	options   atomic.Pointer[Options]          // immutable once stored; a reload swaps it
 	jetstream atomic.Pointer[jetstream.Engine] // nil without streams; a reload switches them
 	portsText atomic.Pointer[[]byte]           // what the ports file holds, nil if none was written
+
+	shutdownErr atomic.Pointer[error] // why the server stops itself, nil if it does not
 
 	ready     chan struct{} // closed when all listeners serve
 	startDone chan struct{} // closed when Start has opened everything, or failed
@@ -132,7 +136,7 @@ func NewServer(opts *Options) (*Server, error) {
 
 // Start opens the listeners and serves until Shutdown. An error is logged as fatal and
 // returned by StartError. If the log was made by ConfigureLogger, an error ends the
-// process, with status 1. [E-5]
+// process, with status 1. [E-5] A revoked certificate only shuts the server down.
 //
 // Unless the options have NoSigs or DontListen, the server handles the signals of the
 // process: SIGINT and SIGTERM end both, SIGHUP reloads. [E-1]
@@ -145,6 +149,11 @@ func (s *Server) Start() {
 	s.startErr = err
 	fatal := s.logsItself
 	s.mu.Unlock()
+	if errors.Is(err, ErrCertificateRevoked) { // the authority's decision must not end a program
+		s.log.Errorf("%v", err)
+		s.Shutdown()
+		return
+	}
 	s.log.Fatalf("%v", err)
 	s.Shutdown()
 	if fatal {
@@ -178,11 +187,10 @@ func (s *Server) start() error {
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}
-	if err := s.startProfiling(opts); err != nil {
-		return err
-	}
-	if err := s.startMonitoring(opts); err != nil {
-		return err
+	for _, start := range []func(*Options) error{s.startRevocation, s.startProfiling, s.startMonitoring} {
+		if err := start(opts); err != nil {
+			return err
+		}
 	}
 	if err := s.startSystem(opts); err != nil {
 		return err

@@ -35,6 +35,7 @@ func (s *Server) Shutdown() {
 	listeners := s.listenersLocked()
 	s.mu.Unlock()
 	s.closeListeners(listeners)
+	s.revocation.Stop()
 	s.stopStreams()
 	if s.system != nil {
 		s.system.Stop()

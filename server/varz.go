@@ -13,77 +13,79 @@ import (
 
 // Varz are the general statistics of a server. Durations are nanoseconds, sizes bytes.
 type Varz struct {
-	ID                    string                `json:"server_id"`
-	Name                  string                `json:"server_name"`
-	Version               string                `json:"version"`
-	Proto                 int                   `json:"proto"`
-	GitCommit             string                `json:"git_commit,omitempty"`
-	GoVersion             string                `json:"go"`
-	Host                  string                `json:"host"`
-	Port                  int                   `json:"port"`
-	AuthRequired          bool                  `json:"auth_required,omitempty"`
-	TLSRequired           bool                  `json:"tls_required,omitempty"`
-	TLSVerify             bool                  `json:"tls_verify,omitempty"`
-	IP                    string                `json:"ip,omitempty"`
-	ClientConnectURLs     []string              `json:"connect_urls,omitempty"`
-	WSConnectURLs         []string              `json:"ws_connect_urls,omitempty"`
-	MaxConn               int                   `json:"max_connections"`
-	MaxSubs               int                   `json:"max_subscriptions,omitempty"`
-	PingInterval          time.Duration         `json:"ping_interval"`
-	MaxPingsOut           int                   `json:"ping_max"`
-	HTTPHost              string                `json:"http_host"`
-	HTTPPort              int                   `json:"http_port"`
-	HTTPBasePath          string                `json:"http_base_path"`
-	HTTPSPort             int                   `json:"https_port"`
-	AuthTimeout           float64               `json:"auth_timeout"`
-	MaxControlLine        int32                 `json:"max_control_line"`
-	MaxPayload            int                   `json:"max_payload"`
-	MaxPending            int64                 `json:"max_pending"`
-	Cluster               ClusterOptsVarz       `json:"cluster"`
-	Gateway               GatewayOptsVarz       `json:"gateway"`
-	LeafNode              LeafNodeOptsVarz      `json:"leaf"`
-	Websocket             WebsocketOptsVarz     `json:"websocket"`
-	JetStream             JetStreamVarz         `json:"jetstream"`
-	TLSTimeout            float64               `json:"tls_timeout"`
-	WriteDeadline         time.Duration         `json:"write_deadline"`
-	Start                 time.Time             `json:"start"`
-	Now                   time.Time             `json:"now"`
-	Uptime                string                `json:"uptime"`
-	Mem                   int64                 `json:"mem"`
-	Cores                 int                   `json:"cores"`
-	MaxProcs              int                   `json:"gomaxprocs"`
-	MemLimit              int64                 `json:"gomemlimit,omitempty"`
-	CPU                   float64               `json:"cpu"`
-	Connections           int                   `json:"connections"`
-	TotalConnections      uint64                `json:"total_connections"`
-	Routes                int                   `json:"routes"`
-	Remotes               int                   `json:"remotes"`
-	Leafs                 int                   `json:"leafnodes"`
-	InMsgs                int64                 `json:"in_msgs"`
-	OutMsgs               int64                 `json:"out_msgs"`
-	InBytes               int64                 `json:"in_bytes"`
-	OutBytes              int64                 `json:"out_bytes"`
-	InClientMsgs          int64                 `json:"in_client_msgs"`
-	OutClientMsgs         int64                 `json:"out_client_msgs"`
-	InClientBytes         int64                 `json:"in_client_bytes"`
-	OutClientBytes        int64                 `json:"out_client_bytes"`
-	SlowConsumers         int64                 `json:"slow_consumers"`
-	StaleConnections      int64                 `json:"stale_connections"`
-	StalledClients        int64                 `json:"stalled_clients"`
-	Subscriptions         uint32                `json:"subscriptions"`
-	HTTPReqStats          map[string]uint64     `json:"http_req_stats"`
-	ConfigLoadTime        time.Time             `json:"config_load_time"`
-	ConfigDigest          string                `json:"config_digest"`
-	Tags                  jwt.TagList           `json:"tags,omitempty"`
-	Metadata              map[string]string     `json:"metadata,omitempty"`
-	FeatureFlags          map[string]bool       `json:"feature_flags,omitempty"`
-	TrustedOperatorsJwt   []string              `json:"trusted_operators_jwt,omitempty"`
-	TrustedOperatorsClaim []*jwt.OperatorClaims `json:"trusted_operators_claim,omitempty"`
-	SystemAccount         string                `json:"system_account,omitempty"`
-	SlowConsumersStats    *SlowConsumersStats   `json:"slow_consumer_stats"`
-	StaleConnectionStats  *StaleConnectionStats `json:"stale_connection_stats,omitempty"`
-	TLSCertNotAfter       time.Time             `json:"tls_cert_not_after,omitzero"`
-	Proxies               *ProxiesOptsVarz      `json:"proxies,omitempty"`
+	ID                    string                 `json:"server_id"`
+	Name                  string                 `json:"server_name"`
+	Version               string                 `json:"version"`
+	Proto                 int                    `json:"proto"`
+	GitCommit             string                 `json:"git_commit,omitempty"`
+	GoVersion             string                 `json:"go"`
+	Host                  string                 `json:"host"`
+	Port                  int                    `json:"port"`
+	AuthRequired          bool                   `json:"auth_required,omitempty"`
+	TLSRequired           bool                   `json:"tls_required,omitempty"`
+	TLSVerify             bool                   `json:"tls_verify,omitempty"`
+	TLSOCSPPeerVerify     bool                   `json:"tls_ocsp_peer_verify,omitempty"`
+	IP                    string                 `json:"ip,omitempty"`
+	ClientConnectURLs     []string               `json:"connect_urls,omitempty"`
+	WSConnectURLs         []string               `json:"ws_connect_urls,omitempty"`
+	MaxConn               int                    `json:"max_connections"`
+	MaxSubs               int                    `json:"max_subscriptions,omitempty"`
+	PingInterval          time.Duration          `json:"ping_interval"`
+	MaxPingsOut           int                    `json:"ping_max"`
+	HTTPHost              string                 `json:"http_host"`
+	HTTPPort              int                    `json:"http_port"`
+	HTTPBasePath          string                 `json:"http_base_path"`
+	HTTPSPort             int                    `json:"https_port"`
+	AuthTimeout           float64                `json:"auth_timeout"`
+	MaxControlLine        int32                  `json:"max_control_line"`
+	MaxPayload            int                    `json:"max_payload"`
+	MaxPending            int64                  `json:"max_pending"`
+	Cluster               ClusterOptsVarz        `json:"cluster"`
+	Gateway               GatewayOptsVarz        `json:"gateway"`
+	LeafNode              LeafNodeOptsVarz       `json:"leaf"`
+	Websocket             WebsocketOptsVarz      `json:"websocket"`
+	JetStream             JetStreamVarz          `json:"jetstream"`
+	TLSTimeout            float64                `json:"tls_timeout"`
+	WriteDeadline         time.Duration          `json:"write_deadline"`
+	Start                 time.Time              `json:"start"`
+	Now                   time.Time              `json:"now"`
+	Uptime                string                 `json:"uptime"`
+	Mem                   int64                  `json:"mem"`
+	Cores                 int                    `json:"cores"`
+	MaxProcs              int                    `json:"gomaxprocs"`
+	MemLimit              int64                  `json:"gomemlimit,omitempty"`
+	CPU                   float64                `json:"cpu"`
+	Connections           int                    `json:"connections"`
+	TotalConnections      uint64                 `json:"total_connections"`
+	Routes                int                    `json:"routes"`
+	Remotes               int                    `json:"remotes"`
+	Leafs                 int                    `json:"leafnodes"`
+	InMsgs                int64                  `json:"in_msgs"`
+	OutMsgs               int64                  `json:"out_msgs"`
+	InBytes               int64                  `json:"in_bytes"`
+	OutBytes              int64                  `json:"out_bytes"`
+	InClientMsgs          int64                  `json:"in_client_msgs"`
+	OutClientMsgs         int64                  `json:"out_client_msgs"`
+	InClientBytes         int64                  `json:"in_client_bytes"`
+	OutClientBytes        int64                  `json:"out_client_bytes"`
+	SlowConsumers         int64                  `json:"slow_consumers"`
+	StaleConnections      int64                  `json:"stale_connections"`
+	StalledClients        int64                  `json:"stalled_clients"`
+	Subscriptions         uint32                 `json:"subscriptions"`
+	HTTPReqStats          map[string]uint64      `json:"http_req_stats"`
+	ConfigLoadTime        time.Time              `json:"config_load_time"`
+	ConfigDigest          string                 `json:"config_digest"`
+	Tags                  jwt.TagList            `json:"tags,omitempty"`
+	Metadata              map[string]string      `json:"metadata,omitempty"`
+	FeatureFlags          map[string]bool        `json:"feature_flags,omitempty"`
+	TrustedOperatorsJwt   []string               `json:"trusted_operators_jwt,omitempty"`
+	TrustedOperatorsClaim []*jwt.OperatorClaims  `json:"trusted_operators_claim,omitempty"`
+	SystemAccount         string                 `json:"system_account,omitempty"`
+	SlowConsumersStats    *SlowConsumersStats    `json:"slow_consumer_stats"`
+	StaleConnectionStats  *StaleConnectionStats  `json:"stale_connection_stats,omitempty"`
+	TLSCertNotAfter       time.Time              `json:"tls_cert_not_after,omitzero"`
+	Proxies               *ProxiesOptsVarz       `json:"proxies,omitempty"`
+	OCSPResponseCache     *OCSPResponseCacheVarz `json:"ocsp_peer_cache,omitempty"`
 }
 
 // ProxiesOptsVarz lists the trusted proxies.
@@ -144,21 +146,23 @@ type RemoteGatewayOptsVarz struct {
 
 // LeafNodeOptsVarz is the leafnode port of a server, and the hubs it connects to.
 type LeafNodeOptsVarz struct {
-	Host        string               `json:"host,omitempty"`
-	Port        int                  `json:"port,omitempty"`
-	AuthTimeout float64              `json:"auth_timeout,omitempty"`
-	TLSTimeout  float64              `json:"tls_timeout,omitempty"`
-	TLSRequired bool                 `json:"tls_required,omitempty"`
-	TLSVerify   bool                 `json:"tls_verify,omitempty"`
-	Remotes     []RemoteLeafOptsVarz `json:"remotes,omitempty"`
+	Host              string               `json:"host,omitempty"`
+	Port              int                  `json:"port,omitempty"`
+	AuthTimeout       float64              `json:"auth_timeout,omitempty"`
+	TLSTimeout        float64              `json:"tls_timeout,omitempty"`
+	TLSRequired       bool                 `json:"tls_required,omitempty"`
+	TLSVerify         bool                 `json:"tls_verify,omitempty"`
+	Remotes           []RemoteLeafOptsVarz `json:"remotes,omitempty"`
+	TLSOCSPPeerVerify bool                 `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
 // RemoteLeafOptsVarz is a hub, as configured.
 type RemoteLeafOptsVarz struct {
-	LocalAccount string     `json:"local_account,omitempty"`
-	TLSTimeout   float64    `json:"tls_timeout,omitempty"`
-	URLs         []string   `json:"urls,omitempty"`
-	Deny         *DenyRules `json:"deny,omitempty"`
+	LocalAccount      string     `json:"local_account,omitempty"`
+	TLSTimeout        float64    `json:"tls_timeout,omitempty"`
+	URLs              []string   `json:"urls,omitempty"`
+	Deny              *DenyRules `json:"deny,omitempty"`
+	TLSOCSPPeerVerify bool       `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
 // DenyRules are subjects that do not cross a leafnode.
@@ -169,18 +173,19 @@ type DenyRules struct {
 
 // WebsocketOptsVarz is the WebSocket port of a server.
 type WebsocketOptsVarz struct {
-	Host             string        `json:"host,omitempty"`
-	Port             int           `json:"port,omitempty"`
-	Advertise        string        `json:"advertise,omitempty"`
-	NoAuthUser       string        `json:"no_auth_user,omitempty"`
-	JWTCookie        string        `json:"jwt_cookie,omitempty"`
-	HandshakeTimeout time.Duration `json:"handshake_timeout,omitempty"`
-	AuthTimeout      float64       `json:"auth_timeout,omitempty"`
-	NoTLS            bool          `json:"no_tls,omitempty"`
-	TLSMap           bool          `json:"tls_map,omitempty"`
-	SameOrigin       bool          `json:"same_origin,omitempty"`
-	AllowedOrigins   []string      `json:"allowed_origins,omitempty"`
-	Compression      bool          `json:"compression,omitempty"`
+	Host              string        `json:"host,omitempty"`
+	Port              int           `json:"port,omitempty"`
+	Advertise         string        `json:"advertise,omitempty"`
+	NoAuthUser        string        `json:"no_auth_user,omitempty"`
+	JWTCookie         string        `json:"jwt_cookie,omitempty"`
+	HandshakeTimeout  time.Duration `json:"handshake_timeout,omitempty"`
+	AuthTimeout       float64       `json:"auth_timeout,omitempty"`
+	NoTLS             bool          `json:"no_tls,omitempty"`
+	TLSMap            bool          `json:"tls_map,omitempty"`
+	SameOrigin        bool          `json:"same_origin,omitempty"`
+	AllowedOrigins    []string      `json:"allowed_origins,omitempty"`
+	Compression       bool          `json:"compression,omitempty"`
+	TLSOCSPPeerVerify bool          `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
 // JetStreamVarz is the JetStream section of Varz, empty without JetStream.

@@ -250,7 +250,7 @@ func (s *Server) webSocketInfo() monitor.WebSocketInfo {
 	i := monitor.WebSocketInfo{
 		Host: o.Host, Port: o.Port, Advertise: o.Advertise, NoAuthUser: o.NoAuthUser, JWTCookie: o.JWTCookie,
 		HandshakeTimeout: o.HandshakeTimeout, AuthTimeout: o.AuthTimeout, NoTLS: o.NoTLS,
-		TLSMap:     o.TLSBlock != nil && o.TLSBlock.Map,
+		TLSMap: o.TLSBlock != nil && o.TLSBlock.Map, OCSPPeer: o.TLSBlock.VerifiesOCSP(),
 		SameOrigin: o.SameOrigin, AllowedOrigins: o.AllowedOrigins, Compression: o.Compression,
 	}
 	s.mu.Lock()

@@ -23,6 +23,9 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 	if err != nil {
 		return err
 	}
+	if s.revocation, err = s.newRevocation(opts); err != nil {
+		return err
+	}
 	s.auth = auth.New(setup.rules)
 	admits, err := s.authenticator(opts, trust)
 	if err != nil {
@@ -37,7 +40,7 @@ func (s *Server) wire(opts *Options, trust *operator.Trust) error {
 		Broker: s.broker, Started: s.started, Build: Build(), Options: s.getOpts, Loaded: s.loadedAt, Digest: s.configDigest,
 		Info: newInfo(s.monitoredInfo), System: s.systemAccount, Token: s.accountToken, HTTPPort: s.httpPort, Ready: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterInfo, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, Leaf: s.leafInfo, Interest: s.linkInterest, Streams: s.monitoredStreams,
-		Groups: s.streamGroups, WebSocket: s.webSocketInfo, LameDuck: s.isLameDuck,
+		Groups: s.streamGroups, WebSocket: s.webSocketInfo, LameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
 		return err

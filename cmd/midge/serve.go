@@ -167,6 +167,9 @@ func (p *program) serve(values flagValues) int {
 		}
 	}
 	srv.WaitForShutdown()
+	if srv.ShutdownError() != nil { // it is in the log
+		return 1
+	}
 	return 0
 }
 

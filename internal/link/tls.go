@@ -17,6 +17,15 @@ var errStranger = errors.New("the certificate names no host of a configured URL"
 func ServerTLS(cfg *tls.Config, known []*url.URL) *tls.Config {
 	cfg = cfg.Clone()
 	cfg.ClientAuth = tls.RequireAndVerifyClientCert
+	if get := cfg.GetConfigForClient; get != nil { // its result replaces cfg
+		cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			own, err := get(hello)
+			if own == nil || err != nil {
+				return nil, err
+			}
+			return ServerTLS(own, known), nil
+		}
+	}
 	if known == nil {
 		return cfg
 	}

@@ -157,6 +157,7 @@ var graph = []layer{
 			"internal/monitor", // the system account answers with the monitoring pages
 			nuid),
 	},
+	{packages: []string{"internal/revocation"}, may: []string{"conf", "internal/group", "protocol", xcrypto}},
 	{packages: []string{"internal/resolver"}, may: []string{"internal/textfile", nkeys, jwt}},
 	{ // Who is let in beyond what the configuration itself says.
 		packages: []string{"internal/operator", "internal/callout"},
@@ -176,7 +177,7 @@ var graph = []layer{
 	{ // The embeddable API: stays light, see TestServerStaysLight.
 		packages: []string{"server"},
 		may: join(helpers, "core", "client", "route", "gateway", "leafnode", "jetstream/...", "internal/system",
-			"internal/auth", "internal/monitor", "internal/operator", "internal/callout", "internal/resolver", "internal/explain",
+			"internal/auth", "internal/monitor", "internal/operator", "internal/callout", "internal/resolver", "internal/revocation", "internal/explain",
 			"internal/link", "internal/websocket", "internal/process", "internal/textfile", "conf", "protocol", "trace", "internal/access", "internal/subject", nkeys, jwt),
 	},
 	{ // The command joins everything.

@@ -65,6 +65,7 @@ type LeafInfo struct {
 	TLSRequired bool             `json:"tls_required,omitempty"`
 	TLSVerify   bool             `json:"tls_verify,omitempty"`
 	Remotes     []LeafRemoteInfo `json:"remotes,omitempty"`
+	OCSPPeer    bool             `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
 // LeafRemoteInfo is one hub that is dialed.
@@ -73,6 +74,7 @@ type LeafRemoteInfo struct {
 	TLSTimeout   float64   `json:"tls_timeout,omitempty"`
 	URLs         []string  `json:"urls,omitempty"`
 	Deny         *LeafDeny `json:"deny,omitempty"`
+	OCSPPeer     bool      `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
 // LeafDeny lists the subjects that are denied on a connection.

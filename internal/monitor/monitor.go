@@ -33,6 +33,8 @@ type Source struct {
 	// Routes are this server's routes, Cluster what it is in: nil for none.
 	Routes  func() []*RouteInfo
 	Cluster func() *ClusterInfo
+	// OCSPCache describes the cache of ocsp_peer: nil for none.
+	OCSPCache func() *OCSPCacheInfo
 	// Gateways describes the gateways: nil for none.
 	Gateways func() *GatewayState
 	// Leafnodes and Leaf describe the leafnodes; nil where there are none.

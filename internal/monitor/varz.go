@@ -26,6 +26,7 @@ type Varz struct {
 	AuthRequired      bool              `json:"auth_required,omitempty"`
 	TLSRequired       bool              `json:"tls_required,omitempty"`
 	TLSVerify         bool              `json:"tls_verify,omitempty"`
+	OCSPPeer          bool              `json:"tls_ocsp_peer_verify,omitempty"`
 	ConnectURLs       []string          `json:"connect_urls,omitempty"`
 	WSConnectURLs     []string          `json:"ws_connect_urls,omitempty"`
 	MaxConn           int               `json:"max_connections"`
@@ -87,6 +88,7 @@ type Varz struct {
 	StaleConnStats    KindCounts        `json:"stale_connection_stats"`
 	DiskWaits         DiskWaits         `json:"disk_io_wait_stats"`
 	Proxies           *ProxiesInfo      `json:"proxies,omitempty"`
+	OCSPCache         *OCSPCacheInfo    `json:"ocsp_peer_cache,omitempty"`
 }
 
 // ProxiesInfo lists the trusted proxies.
@@ -202,6 +204,10 @@ func (m *Monitor) Varz() *Varz {
 	}
 	v.Remotes = len(servers)
 	v.Leafs = len(m.leafnodes())
+	v.OCSPPeer = o.TLSBlock.VerifiesOCSP()
+	if m.OCSPCache != nil {
+		v.OCSPCache = m.OCSPCache()
+	}
 	if m.Leaf != nil {
 		v.Leaf = m.Leaf()
 	}

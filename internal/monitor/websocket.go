@@ -16,4 +16,5 @@ type WebSocketInfo struct {
 	SameOrigin       bool          `json:"same_origin,omitempty"`
 	AllowedOrigins   []string      `json:"allowed_origins,omitempty"`
 	Compression      bool          `json:"compression,omitempty"`
+	OCSPPeer         bool          `json:"tls_ocsp_peer_verify,omitempty"`
 }

@@ -1,0 +1,108 @@
+package conf
+
+import "strings"
+
+// The errors for unknown keys, which begin as the reference's do.
+const (
+	unknownOCSP      unknownFormat = "error parsing ocsp config: unsupported field %q"
+	unknownOCSPPeer  unknownFormat = "error parsing tls peer config, unknown field [%q]"
+	unknownOCSPCache unknownFormat = "error parsing OCSP peer cache config, unknown field [%q]"
+)
+
+// switchOrMap decodes an option that is a boolean or a map. set gets the boolean.
+func switchOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields block[T], unknown unknownFormat) {
+	switch v := f.Node.Value.(type) {
+	case bool:
+		set(v)
+	case *tree:
+		decodeBlock(d, fields, to, v, unknown)
+	default:
+		d.fail(f.Pos, "%s should be true, false or a map, got %s", f.Key, typeName(v))
+	}
+}
+
+// decodeOCSPPeer decodes ocsp_peer. As in the reference, a negative time means the default. [V-1]
+func decodeOCSPPeer(d *decoder, t *tlsEntry, f *field) {
+	type P = OCSPPeer
+	p := &P{ClockSkew: DefaultOCSPClockSkew}
+	switchOrMap(d, f, p, func(on bool) { p.Verify = on }, block[P]{
+		"verify":                           flag(func(p *P) *bool { return &p.Verify }),
+		"ca_timeout":                       seconds(func(p *P) *float64 { return &p.Timeout }),
+		"allowed_clockskew":                seconds(func(p *P) *float64 { return &p.ClockSkew }),
+		"cache_ttl_when_next_update_unset": seconds(func(p *P) *float64 { return &p.TTLUnsetNextUpdate }),
+		"warn_only":                        flag(func(p *P) *bool { return &p.WarnOnly }),
+		"unknown_is_good":                  flag(func(p *P) *bool { return &p.UnknownIsGood }),
+		"allow_when_ca_unreachable":        flag(func(p *P) *bool { return &p.AllowWhenCAUnreachable }),
+	}, unknownOCSPPeer)
+	if p.ClockSkew < 0 {
+		p.ClockSkew = DefaultOCSPClockSkew
+	}
+	if m, ok := f.Node.Value.(*tree); ok && !hasField(m, "verify") {
+		d.unused(f, "it checks nothing without verify: true in its map")
+	}
+	t.OCSPPeer = p
+}
+
+func hasField(t *tree, key string) bool {
+	for _, f := range t.Last() {
+		if strings.EqualFold(f.Key, key) {
+			return true
+		}
+	}
+	return false
+}
+
+// decodeOCSPCache decodes ocsp_cache. [V-5]
+func decodeOCSPCache(d *decoder, o *Options, f *field) {
+	type C = OCSPResponseCacheConfig
+	c := &C{Type: OCSPCacheLocal}
+	set := func(on bool) {
+		if !on {
+			c.Type = OCSPCacheNone
+		}
+	}
+	switchOrMap(d, f, c, set, block[C]{
+		"type": func(d *decoder, c *C, f *field) {
+			text(func(c *C) *string { return &c.Type })(d, c, f)
+			if c.Type = strings.ToLower(c.Type); c.Type != OCSPCacheLocal && c.Type != OCSPCacheNone {
+				d.fail(f.Pos, "error parsing OCSP peer cache config, unknown type [%s]: use local or none", c.Type)
+			}
+		},
+		"local_store":      text(func(c *C) *string { return &c.LocalStore }),
+		"preserve_revoked": flag(func(c *C) *bool { return &c.PreserveRevoked }),
+		"save_interval":    seconds(func(c *C) *float64 { return &c.SaveInterval }),
+	}, unknownOCSPCache)
+	o.OCSPCacheConfig = c
+}
+
+// decodeOCSP decodes ocsp. [V-10]
+func decodeOCSP(d *decoder, o *Options, f *field) {
+	c := new(OCSPConfig)
+	set := func(on bool) {
+		if !on {
+			c.Mode = OCSPModeNever
+		}
+	}
+	switchOrMap(d, f, c, set, block[OCSPConfig]{"mode": decodeOCSPMode, "url": decodeResponders, "urls": decodeResponders}, unknownOCSP)
+	o.OCSPConfig = c
+}
+
+func decodeOCSPMode(d *decoder, c *OCSPConfig, f *field) {
+	modes := map[string]OCSPMode{"auto": OCSPModeAuto, "always": OCSPModeAlways, "must": OCSPModeMust, "never": OCSPModeNever}
+	name, ok := typed[string](d, f)
+	if !ok {
+		return
+	}
+	if c.Mode, ok = modes[strings.ToLower(name)]; !ok {
+		d.fail(f.Pos, "error parsing ocsp config: unsupported ocsp mode %q: use auto, always, must or never", name)
+	}
+}
+
+func decodeResponders(d *decoder, c *OCSPConfig, f *field) {
+	for _, w := range d.words(f) {
+		if err := checkResponderURL(w.text); err != nil {
+			d.fail(w.pos, "%v", err)
+		}
+		c.OverrideURLs = append(c.OverrideURLs, w.text)
+	}
+}

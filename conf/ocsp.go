@@ -1,0 +1,127 @@
+package conf
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/url"
+)
+
+// The defaults of ocsp_peer and ocsp_cache; times are in seconds. [V-1] [V-5]
+const (
+	DefaultOCSPTimeout      = 2.0
+	DefaultOCSPClockSkew    = 30.0
+	DefaultOCSPTTL          = 3600.0
+	DefaultOCSPSaveInterval = 300.0
+	DefaultOCSPCacheDir     = "_rc_"
+)
+
+// OCSPPeer is the ocsp_peer option of a tls block. Times are in seconds. [V-1]
+type OCSPPeer struct {
+	Verify                 bool
+	Timeout                float64 // ca_timeout; 0 for the default
+	ClockSkew              float64 // 0 for none; a file without it gets the default
+	TTLUnsetNextUpdate     float64 // 0 for the default
+	WarnOnly               bool
+	UnknownIsGood          bool
+	AllowWhenCAUnreachable bool
+}
+
+// VerifiesOCSP reports whether a block, which may be nil, has ocsp_peer switched on.
+func (t *TLS) VerifiesOCSP() bool { return t != nil && t.OCSPPeer != nil && t.OCSPPeer.Verify }
+
+// OCSPMode says which of the server's certificates get a staple. [V-10]
+type OCSPMode uint8
+
+// The modes of stapling.
+const (
+	OCSPModeAuto   OCSPMode = iota // Must-Staple certificates
+	OCSPModeAlways                 // all; the server stops if one is revoked
+	OCSPModeNever                  // none
+	OCSPModeMust                   // Must-Staple certificates; the server stops if one is revoked
+)
+
+// OCSPConfig is the ocsp option. [V-10]
+type OCSPConfig struct {
+	Mode         OCSPMode
+	OverrideURLs []string // in place of the certificates' responders
+}
+
+// The types of the cache of responses.
+const (
+	OCSPCacheLocal = "local"
+	OCSPCacheNone  = "none"
+)
+
+// OCSPResponseCacheConfig is the ocsp_cache option. Zero means the default. [V-5]
+type OCSPResponseCacheConfig struct {
+	Type            string
+	LocalStore      string // a directory
+	PreserveRevoked bool
+	SaveInterval    float64 // seconds
+}
+
+// checkOCSP refuses OCSP options that could not be enforced.
+func (o *Options) checkOCSP() error {
+	if c := o.OCSPConfig; c != nil {
+		if c.Mode > OCSPModeMust {
+			return fmt.Errorf("ocsp: unsupported mode %d", c.Mode)
+		}
+		for _, u := range c.OverrideURLs {
+			if err := checkResponderURL(u); err != nil {
+				return err
+			}
+		}
+	}
+	if c := o.OCSPCacheConfig; c != nil && c.Type != "" && c.Type != OCSPCacheLocal && c.Type != OCSPCacheNone {
+		return fmt.Errorf("ocsp_cache: unknown type [%s]: use local or none", c.Type)
+	}
+	web := o.Websocket.TLSConfig
+	if o.Websocket.NoTLS {
+		web = nil
+	}
+	errs := []error{
+		checkOCSPListener(o.TLSBlock, o.TLSConfig), checkOCSPListener(o.Websocket.TLSBlock, web),
+		checkOCSPListener(o.LeafNode.TLSBlock, o.LeafNode.TLSConfig), checkOCSPListener(o.MQTT.TLSBlock, o.MQTT.TLSConfig),
+		// Routes and gateways always require a certificate of those who connect.
+		checkOCSPDialer(o.Cluster.TLSBlock, o.Cluster.TLSConfig), checkOCSPDialer(o.Gateway.TLSBlock, o.Gateway.TLSConfig),
+	}
+	for _, r := range o.Gateway.Gateways {
+		errs = append(errs, checkOCSPDialer(r.TLSBlock, r.TLSConfig))
+	}
+	for _, r := range o.LeafNode.Remotes {
+		errs = append(errs, checkOCSPDialer(r.TLSBlock, r.TLSConfig))
+	}
+	return errors.Join(errs...)
+}
+
+func checkResponderURL(text string) error {
+	if u, err := url.Parse(text); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return errors.New(`ocsp: a responder needs an http or https URL, such as "http://ocsp.example.com"`)
+	}
+	return nil
+}
+
+// checkOCSPListener refuses ocsp_peer where no client presents a verified certificate.
+func checkOCSPListener(block *TLS, cfg *tls.Config) error {
+	switch {
+	case !block.VerifiesOCSP():
+		return nil
+	case cfg == nil:
+		return block.problem("ocsp_peer needs TLS, which is switched off: switch it on, or remove ocsp_peer")
+	case cfg.ClientAuth < tls.VerifyClientCertIfGiven:
+		return block.problem("OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled: add verify: true, or remove ocsp_peer")
+	}
+	return nil
+}
+
+// checkOCSPDialer refuses ocsp_peer where the other server's chain is not verified.
+func checkOCSPDialer(block *TLS, cfg *tls.Config) error {
+	if block.VerifiesOCSP() && (cfg == nil || cfg.InsecureSkipVerify) {
+		return block.problem("ocsp_peer needs a verified certificate: remove insecure, or remove ocsp_peer")
+	}
+	return nil
+}
+
+// problem returns an error with the place of the block.
+func (t *TLS) problem(text string) error { return errors.New(Problem{Pos: t.Pos, Text: text}.String()) }

@@ -1,0 +1,146 @@
+package revocation
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/x509"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+)
+
+const (
+	// maxCacheBytes bounds a cache: about 100,000 responses that are signed by the issuer,
+	// or 30,000 that carry a signer's certificate.
+	maxCacheBytes = 64 << 20
+	// entryOverheadBytes is what an entry costs besides its response.
+	entryOverheadBytes = 200
+)
+
+// fingerprint is the SHA-256 of a certificate.
+type fingerprint [sha256.Size]byte
+
+func fingerprintOf(cert *x509.Certificate) fingerprint { return sha256.Sum256(cert.Raw) }
+
+// entry is a cached response. Only raw is trusted, and only after it is verified again;
+// the other fields are for statistics and eviction.
+type entry struct {
+	raw     []byte
+	status  int
+	updated time.Time // the response's thisUpdate
+}
+
+func (e entry) size() int { return len(e.raw) + entryOverheadBytes }
+
+// cacheSettings configure a cache. The zero value is one in memory.
+type cacheSettings struct {
+	off             bool
+	dir             string // empty for no file
+	preserveRevoked bool
+}
+
+// cache holds the latest response for each certificate. Expired responses stay until they
+// are replaced or evicted, since a revocation counts however old it is. [V-3] [V-5]
+type cache struct {
+	// Immutable after construction.
+	log      Logger
+	maxBytes int
+
+	// Guarded by fileMu, which is held while the file is read or written.
+	fileMu  sync.Mutex
+	failing bool // the last save failed, and that was logged
+
+	// Guarded by mu.
+	mu       sync.Mutex
+	settings cacheSettings
+	entries  map[fingerprint]entry
+	bytes    int
+	dirty    bool // entries differ from the file
+}
+
+func newCache(log Logger) *cache {
+	return &cache{log: log, maxBytes: maxCacheBytes, entries: make(map[fingerprint]entry)}
+}
+
+// get returns the response for a certificate whatever its age, nil if there is none. It
+// is verified like a new one. [V-5]
+func (c *cache) get(about issued) *response {
+	c.mu.Lock()
+	e, ok := c.entries[fingerprintOf(about.cert)]
+	c.mu.Unlock()
+	if !ok {
+		return nil
+	}
+	r, err := about.verify(e.raw)
+	if err != nil {
+		return nil // the next response replaces it
+	}
+	return r
+}
+
+// put stores a certificate's response.
+func (c *cache) put(cert *x509.Certificate, r *response) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.putLocked(fingerprintOf(cert), entry{r.raw, r.status, r.thisUpdate})
+	c.dirty = true
+}
+
+func (c *cache) putLocked(key fingerprint, e entry) {
+	if c.settings.off {
+		return
+	}
+	c.removeLocked(key)
+	if c.bytes+e.size() > c.maxBytes {
+		c.evictLocked()
+	}
+	if c.bytes+e.size() <= c.maxBytes {
+		c.entries[key] = e
+		c.bytes += e.size()
+	}
+}
+
+func (c *cache) removeLocked(key fingerprint) {
+	if e, ok := c.entries[key]; ok {
+		c.bytes -= e.size()
+		delete(c.entries, key)
+	}
+}
+
+// evictLocked frees a tenth of the cache, so that its cost is spread over many entries.
+// The oldest responses go first, and revocations last or, with preserve_revoked, never.
+func (c *cache) evictLocked() {
+	revoked := func(e entry) int {
+		if e.status == ocsp.Revoked {
+			return 1
+		}
+		return 0
+	}
+	candidates := slices.DeleteFunc(slices.Collect(maps.Keys(c.entries)), func(key fingerprint) bool {
+		return c.settings.preserveRevoked && c.entries[key].status == ocsp.Revoked
+	})
+	slices.SortFunc(candidates, func(a, b fingerprint) int {
+		x, y := c.entries[a], c.entries[b]
+		return cmp.Or(revoked(x)-revoked(y), x.updated.Compare(y.updated))
+	})
+	for _, key := range candidates {
+		if c.bytes <= c.maxBytes-c.maxBytes/10 {
+			return
+		}
+		c.removeLocked(key)
+	}
+}
+
+// count returns the number of responses by status.
+func (c *cache) count() map[int]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counts := make(map[int]int64)
+	for _, e := range c.entries {
+		counts[e.status]++
+	}
+	return counts
+}

@@ -1,0 +1,185 @@
+package revocation
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+)
+
+// The file of a cache is text: the header, then a line for each certificate. A damaged
+// line costs that entry only.
+//
+//	midge ocsp cache 1
+//	FINGERPRINT STATUS THIS-UPDATE RESPONSE
+//	hex         0 to 2 Unix time   base64 of the DER
+const (
+	cacheFile   = "midge-ocsp.cache" // beside nats-server's cache.json, which is never touched
+	cacheHeader = "midge ocsp cache 1\n"
+
+	maxLineBytes = 2 * maxResponseBytes
+)
+
+// errForeign is the error for a file that has the cache's name but not its header. [V-6]
+var errForeign = errors.New("the file was not written by midge and is left alone")
+
+// configure applies settings, and reads the file if its directory is new.
+func (c *cache) configure(next cacheSettings) {
+	c.mu.Lock()
+	old := c.settings
+	c.mu.Unlock()
+	if old == next {
+		return
+	}
+	c.save()
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
+	c.mu.Lock()
+	c.settings = next
+	if next.off {
+		clear(c.entries)
+		c.bytes = 0
+	}
+	c.dirty = len(c.entries) > 0
+	c.mu.Unlock()
+	if next.dir != "" && next.dir != old.dir {
+		c.failing = false
+		c.reportLocked(next.dir, c.load(next.dir))
+	}
+}
+
+// save writes the file if the entries have changed. It first takes in what other servers
+// with the same directory have saved.
+func (c *cache) save() {
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
+	c.mu.Lock()
+	dir, dirty := c.settings.dir, c.dirty
+	c.mu.Unlock()
+	if dir == "" || !dirty {
+		return
+	}
+	err := c.load(dir)
+	if err == nil {
+		c.mu.Lock()
+		entries := maps.Clone(c.entries)
+		c.dirty = false
+		c.mu.Unlock()
+		err = writeEntries(dir, entries)
+	}
+	if err != nil {
+		c.mu.Lock()
+		c.dirty = true
+		c.mu.Unlock()
+	}
+	c.reportLocked(dir, err)
+}
+
+// reportLocked logs the first of a series of errors. fileMu is held.
+func (c *cache) reportLocked(dir string, err error) {
+	if err != nil && !c.failing {
+		c.log.Warnf("OCSP responses are cached in memory only: %s: %v", filepath.Join(dir, cacheFile), err)
+	}
+	c.failing = err != nil
+}
+
+// load adds the file's entries for certificates that have none.
+func (c *cache) load(dir string) error {
+	name := filepath.Join(dir, cacheFile)
+	info, err := os.Lstat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case !info.Mode().IsRegular():
+		return errForeign
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // only read from
+	return readEntries(io.LimitReader(f, 2*maxCacheBytes), func(key fingerprint, e entry) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if _, known := c.entries[key]; !known && c.bytes+e.size() <= c.maxBytes {
+			c.putLocked(key, e)
+		}
+	})
+}
+
+// readEntries passes the intact entries of a file to add.
+func readEntries(r io.Reader, add func(fingerprint, entry)) error {
+	lines := bufio.NewReaderSize(r, maxLineBytes)
+	header, err := lines.Peek(len(cacheHeader))
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if string(header) != cacheHeader {
+		return errForeign
+	}
+	for {
+		line, err := lines.ReadSlice('\n')
+		switch {
+		case errors.Is(err, bufio.ErrBufferFull):
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		default:
+			if key, e, ok := parseEntry(line); ok {
+				add(key, e)
+			}
+		}
+	}
+}
+
+func parseEntry(line []byte) (key fingerprint, e entry, ok bool) {
+	fields := bytes.Fields(line)
+	if len(fields) != 4 || len(fields[0]) != hex.EncodedLen(len(key)) {
+		return key, e, false
+	}
+	_, errKey := hex.Decode(key[:], fields[0])
+	status, errStatus := strconv.Atoi(string(fields[1]))
+	updated, errTime := strconv.ParseInt(string(fields[2]), 10, 64)
+	raw, errRaw := base64.StdEncoding.AppendDecode(nil, fields[3])
+	return key, entry{raw, status, time.Unix(updated, 0)}, errors.Join(errKey, errStatus, errTime, errRaw) == nil && len(raw) <= maxResponseBytes
+}
+
+func appendEntry(line []byte, key fingerprint, e entry) []byte {
+	line = fmt.Appendf(line, "%x %d %d ", key[:], e.status, e.updated.Unix())
+	return append(base64.StdEncoding.AppendEncode(line, e.raw), '\n')
+}
+
+// writeEntries replaces the file atomically.
+func writeEntries(dir string, entries map[fingerprint]entry) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, cacheFile+".*")
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(f)
+	_, _ = w.WriteString(cacheHeader) // Flush returns the first error
+	for key, e := range entries {
+		_, _ = w.Write(appendEntry(w.AvailableBuffer(), key, e)) // likewise
+	}
+	if err = errors.Join(w.Flush(), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), filepath.Join(dir, cacheFile))
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return nil
+}

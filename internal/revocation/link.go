@@ -1,0 +1,92 @@
+package revocation
+
+import (
+	"crypto/tls"
+	"fmt"
+
+	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/protocol"
+)
+
+// verifyStaple checks the staple of a route's or gateway's peer during the handshake.
+// [V-11]
+//
+// Whether a missing one is acceptable depends on the peer's INFO, which comes later and
+// can be forged. So the responder is asked instead, and a revoked certificate is refused
+// before it gets this server's credentials.
+func (m *Manager) verifyStaple(kind string, s tls.ConnectionState) error {
+	c, ok := peerCertificate(s)
+	if !ok {
+		return nil
+	}
+	if len(s.OCSPResponse) == 0 {
+		if m.isRevoked(c) {
+			return fmt.Errorf("%s peer missing OCSP Staple, and its certificate [%s] is revoked", kind, subject(c.cert))
+		}
+		return nil
+	}
+	r, err := c.verify(s.OCSPResponse)
+	switch {
+	case err != nil:
+		return fmt.Errorf("bad OCSP Staple from %s peer: %w", kind, err)
+	case r.status != ocsp.Good:
+		return fmt.Errorf("bad status for OCSP Staple from %s peer: %s", kind, statusName(r.status))
+	case !r.current(stapleWindow):
+		return fmt.Errorf("OCSP Staple from %s peer is not current", kind)
+	}
+	return nil
+}
+
+// peerCertificate returns the peer's certificate and its issuer. There is none with
+// `insecure`, or if the certificate is itself a trust anchor.
+func peerCertificate(s tls.ConnectionState) (issued, bool) {
+	for _, chain := range s.VerifiedChains {
+		if len(chain) > 1 {
+			return issued{chain[0], chain[1]}, true
+		}
+	}
+	return issued{}, false
+}
+
+// isRevoked reports whether a certificate is known to be revoked. It waits only briefly,
+// since the peer's TLS timeout is running.
+func (m *Manager) isRevoked(c issued) bool {
+	urls := m.plan.Load().responders(c.cert)
+	if len(urls) == 0 {
+		return false
+	}
+	l := m.lookUp(query{c, urls, 2 * shortWait}, window{skew: stapleWindow.skew, ttl: maxRenewal})
+	if r, err := l.wait(true); err == nil && r.current(stapleWindow) {
+		return r.revoked()
+	}
+	return m.peers.get(c).revoked()
+}
+
+// CheckStapled returns an error if the peer of a route or gateway should have stapled and
+// has not. info is its first INFO, and conn names the connection in the log. [V-11]
+func (m *Manager) CheckStapled(kind string, conn fmt.Stringer, s tls.ConnectionState, info *protocol.Info) error {
+	p := m.plan.Load()
+	c, ok := peerCertificate(s)
+	if !ok || !p.stapling[kind] || len(s.OCSPResponse) > 0 {
+		return nil
+	}
+	switch {
+	case predatesStapling(info):
+		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since it is a midge too old to staple; upgrade it", conn, kind)
+	case !p.required && !mustStaple(c.cert):
+		// Nobody has asked for this check, and the peer's defaults do not make it staple.
+		m.deps.Log.Warnf("%s - %s peer missing OCSP Staple: accepted, since its certificate is not Must-Staple and ocsp is not set", conn, kind)
+	default:
+		return fmt.Errorf("%s peer missing OCSP Staple", kind)
+	}
+	return nil
+}
+
+// predatesStapling reports whether an INFO is that of a midge without stapling. Those
+// releases do not name themselves, but they differ from nats-server, which has a nonce in
+// a route's INFO and no Go version in a gateway's.
+func predatesStapling(info *protocol.Info) bool {
+	released := info.Version == "2.15.2" || info.Version == "2.15.3" // what they announce
+	return released && !info.CanStaple && info.Go != "" && info.Nonce == "" && (info.GatewayIOM || info.LeafNoOrigin)
+}

@@ -1,0 +1,129 @@
+package revocation
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/conf"
+)
+
+// The errors of a handshake, by the role of the peer. [V-4]
+var (
+	errClientNotValid = errors.New("client not OCSP valid")
+	errServerNotValid = errors.New("server not OCSP valid")
+)
+
+// The reasons in events, as the reference words them.
+const (
+	reasonFetch  = "Failed OCSP response fetch"
+	reasonParse  = "Failed OCSP response parse"
+	reasonWindow = "OCSP response not in effectivity window"
+	reasonStatus = "Invalid OCSP response status: "
+)
+
+// peerPolicy is the ocsp_peer option of one tls block. [V-1]
+type peerPolicy struct {
+	conf.OCSPPeer
+	timeout time.Duration
+	window  window
+}
+
+// newPeerPolicy returns nil if a block does not ask for the check.
+func newPeerPolicy(block *conf.TLS) *peerPolicy {
+	if !block.VerifiesOCSP() {
+		return nil
+	}
+	o := *block.OCSPPeer
+	return &peerPolicy{
+		OCSPPeer: o, timeout: cmp.Or(seconds(o.Timeout), seconds(conf.DefaultOCSPTimeout)),
+		window: window{skew: seconds(o.ClockSkew), ttl: cmp.Or(seconds(o.TTLUnsetNextUpdate), seconds(conf.DefaultOCSPTTL))},
+	}
+}
+
+// seconds converts an option, limited to a range in which sums cannot overflow.
+func seconds(s float64) time.Duration {
+	const century = 100 * 365 * 24 * 3600
+	return time.Duration(min(max(s, 0), century) * float64(time.Second))
+}
+
+// verifyPeer returns refusal unless one of the peer's chains is good. It is called from
+// VerifyConnection, which unlike VerifyPeerCertificate also runs for resumed sessions. [V-2]
+func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, refusal error) error {
+	if len(s.PeerCertificates) == 0 {
+		return nil // whether one is required is up to the TLS configuration
+	}
+	peer := s.PeerCertificates[0]
+	lookups := m.lookUpChains(p, s.VerifiedChains)
+	bad := make(map[fingerprint]bool)
+	for _, chain := range s.VerifiedChains {
+		good := true
+		for _, cert := range chain[:len(chain)-1] {
+			key := fingerprintOf(cert)
+			if l := lookups[key]; l != nil {
+				delete(lookups, key) // chains share certificates: report each once
+				reason := m.judge(p, l)
+				bad[key] = reason != ""
+				if bad[key] && !p.WarnOnly {
+					m.deps.Invalid(peer, cert, reason)
+				}
+			}
+			good = good && !bad[key]
+		}
+		if good {
+			return nil
+		}
+	}
+	if p.WarnOnly {
+		m.deps.Log.Warnf("OCSP verify fail for [%s] but WarnOnly is true so allowing", subject(peer))
+		return nil
+	}
+	m.deps.Rejected(kind, peer, refusal.Error())
+	return refusal
+}
+
+// lookUpChains starts a lookup for each certificate that names a responder, except for
+// trust anchors.
+func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[fingerprint]*lookup {
+	lookups := make(map[fingerprint]*lookup)
+	for _, chain := range chains {
+		for i, cert := range chain[:len(chain)-1] {
+			if key, urls := fingerprintOf(cert), responders(cert.OCSPServer); len(urls) > 0 && lookups[key] == nil {
+				lookups[key] = m.lookUp(query{issued{cert, chain[i+1]}, urls, p.timeout}, p.window)
+			}
+		}
+	}
+	return lookups
+}
+
+// judge waits for a certificate's status. It logs and returns why the certificate is not
+// good, "" if it is. [V-3]
+func (m *Manager) judge(p *peerPolicy, l *lookup) (reason string) {
+	log, name := m.deps.Log, subject(l.cert)
+	r, err := l.wait(p.AllowWhenCAUnreachable || p.WarnOnly)
+	switch {
+	case errors.Is(err, errUnreachable):
+		log.Warnf("Attempt to obtain OCSP response from CA responder for [%s] failed: %v", name, err)
+		if !p.AllowWhenCAUnreachable || m.ctx.Err() != nil { // a shutdown says nothing about the responder
+			return reasonFetch
+		}
+		if r = m.peers.get(l.issued); !r.revoked() {
+			log.Warnf("Failed to obtain OCSP CA response for [%s] but AllowWhenCAUnreachable set; no cached revocation so allowing", name)
+			return ""
+		}
+	case err != nil:
+		log.Errorf("Could not parse OCSP CA response for [%s]: %v", name, err)
+		return reasonParse
+	case !r.current(p.window):
+		log.Warnf("New OCSP CA response obtained for [%s] but not current", name)
+		return reasonWindow
+	case r.status == ocsp.Good, r.status == ocsp.Unknown && p.UnknownIsGood:
+		return ""
+	}
+	log.Warnf("OCSP verify fail for [%s] with CA status [%s]", name, statusName(r.status))
+	return reasonStatus + statusName(r.status)
+}

@@ -1,0 +1,191 @@
+package revocation
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/conf"
+)
+
+// The kinds of connection, as events and errors name them.
+const (
+	Client   = "Client"
+	Leafnode = "Leafnode"
+	Router   = "Router"
+	Gateway  = "Gateway"
+)
+
+// Plan is what one set of options asks for. It is immutable once Prepare has returned it.
+type Plan struct {
+	mode     conf.OCSPMode
+	required bool     // the ocsp option is set: a staple that cannot be had is an error, not a warning
+	urls     []string // in place of the certificates' responders
+	staples  map[string]*staple
+	stapling map[string]bool // kinds of connection with a staple
+	warnings []error
+
+	peers        bool // some block has ocsp_peer
+	peerCache    cacheSettings
+	ownCache     cacheSettings
+	saveInterval time.Duration
+
+	plain map[*tls.Config]*tls.Config // the original of each configuration that was replaced
+}
+
+// endpoint is one tls block of the options.
+type endpoint struct {
+	name    string // in errors
+	kind    string
+	config  **tls.Config
+	block   *conf.TLS
+	timeout float64 // of a handshake, in seconds
+	staples bool
+}
+
+// isLink reports whether both sides of a connection staple.
+func (e endpoint) isLink() bool { return e.kind == Router || e.kind == Gateway }
+
+// endpoints returns the tls blocks that are in use. It gives o its own copies of the
+// remotes, which it may share with the caller's options.
+func endpoints(o *conf.Options) []endpoint {
+	c, g, l, w := &o.Cluster, &o.Gateway, &o.LeafNode, &o.Websocket
+	list := []endpoint{
+		{"tls", Client, &o.TLSConfig, o.TLSBlock, o.TLSTimeout, true}, // and monitoring
+		{"websocket", Client, &w.TLSConfig, w.TLSBlock, w.TLSTimeout, w.Port != 0 && !w.NoTLS},
+		{"cluster", Router, &c.TLSConfig, c.TLSBlock, c.TLSTimeout, c.Port != 0},
+		{"gateway", Gateway, &g.TLSConfig, g.TLSBlock, g.TLSTimeout, g.Port != 0},
+		{"leafnodes", Leafnode, &l.TLSConfig, l.TLSBlock, l.TLSTimeout, l.Port != 0},
+	}
+	g.Gateways, l.Remotes = copies(g.Gateways), copies(l.Remotes)
+	for _, r := range g.Gateways {
+		if r.Name != g.Name { // a shared list names this cluster too
+			list = append(list, endpoint{"gateway " + r.Name, Gateway, &r.TLSConfig, r.TLSBlock, r.TLSTimeout, true})
+		}
+	}
+	for _, r := range l.Remotes {
+		list = append(list, endpoint{"leafnode remote", Leafnode, &r.TLSConfig, r.TLSBlock, r.TLSTimeout, false})
+	}
+	return slices.DeleteFunc(list, func(e endpoint) bool { return *e.config == nil })
+}
+
+func copies[T any](list []*T) []*T {
+	list = slices.Clone(list)
+	for i, p := range list {
+		list[i] = new(*p)
+	}
+	return list
+}
+
+// Prepare replaces the TLS configurations in valid options by ones that check and staple
+// as the options say. It sends no request and changes nothing else, so that a reload can
+// still be refused.
+func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
+	old := m.plan.Load()
+	p := &Plan{staples: make(map[string]*staple), stapling: make(map[string]bool), plain: make(map[*tls.Config]*tls.Config)}
+	if c := o.OCSPConfig; c != nil {
+		p.mode, p.required, p.urls = c.Mode, true, responders(c.OverrideURLs)
+	}
+	list := endpoints(o)
+	for _, e := range list {
+		if plain := old.plain[*e.config]; plain != nil { // o is a copy of the running options
+			*e.config = plain
+		}
+		if err := p.addStaples(e, old); err != nil {
+			return nil, fmt.Errorf("ocsp: %s: %w", e.name, err)
+		}
+	}
+	for _, e := range list {
+		h := &hooks{
+			manager: m, plan: p, plain: *e.config, kind: e.kind, peers: newPeerPolicy(e.block),
+			timeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), link: e.isLink() && p.stapling[e.kind],
+		}
+		p.peers = p.peers || h.peers != nil
+		if h.peers != nil || e.staples && p.stapling[e.kind] {
+			*e.config = h.config()
+			p.plain[*e.config] = h.plain
+		}
+	}
+	p.planCaches(o)
+	return p, nil
+}
+
+// addStaples adds the certificates of a block that get a staple. [V-10]
+func (p *Plan) addStaples(e endpoint, old *Plan) error {
+	cfg := *e.config
+	if !e.staples || p.mode == conf.OCSPModeNever {
+		return nil
+	}
+	if p.mode == conf.OCSPModeAlways && (cfg.GetCertificate != nil || cfg.GetConfigForClient != nil && len(cfg.Certificates) == 0) {
+		return errors.New("certificates from a callback cannot be stapled: list them in Certificates")
+	}
+	for _, c := range cfg.Certificates {
+		if len(c.Certificate) == 0 {
+			continue
+		}
+		leaf, err := x509.ParseCertificate(c.Certificate[0])
+		if err != nil || p.mode != conf.OCSPModeAlways && !mustStaple(leaf) {
+			continue // crypto/tls reports an invalid certificate
+		}
+		s, err := p.newStaple(leaf, c.Certificate[1:], cfg, old)
+		switch {
+		case err == nil:
+			p.staples[string(leaf.Raw)], p.stapling[e.kind] = s, true
+		case p.required:
+			return fmt.Errorf("certificate [%s]: %w", subject(leaf), err)
+		default:
+			p.warnings = append(p.warnings, fmt.Errorf("%s: Must-Staple certificate [%s] gets no OCSP staple: %w", e.name, subject(leaf), err))
+		}
+	}
+	return nil
+}
+
+// newStaple returns the staple of a certificate: an existing one if there is any.
+func (p *Plan) newStaple(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config, old *Plan) (*staple, error) {
+	urls := p.responders(leaf)
+	if len(urls) == 0 {
+		return nil, errors.New("no available ocsp servers: the certificate names no responder, so set one with ocsp { url: ... }")
+	}
+	if s := cmp.Or(p.staples[string(leaf.Raw)], old.staples[string(leaf.Raw)]); s != nil && slices.Equal(s.query.urls, urls) {
+		return s, nil
+	}
+	issuer, err := findIssuer(leaf, chain, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &staple{query: query{issued{leaf, issuer}, urls, stapleTimeout}}, nil
+}
+
+// responders returns where the status of a server's certificate is requested.
+func (p *Plan) responders(cert *x509.Certificate) []string {
+	if len(p.urls) > 0 {
+		return p.urls
+	}
+	return responders(cert.OCSPServer)
+}
+
+// endsOnRevocation reports whether the server must not run with a revoked certificate. [V-11]
+func (p *Plan) endsOnRevocation() bool {
+	return p.mode == conf.OCSPModeAlways || p.mode == conf.OCSPModeMust
+}
+
+// planCaches says where responses are kept. No directory is used unless its feature is. [V-5]
+func (p *Plan) planCaches(o *conf.Options) {
+	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
+	p.peerCache = cacheSettings{off: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
+	if p.peers && !p.peerCache.off {
+		p.peerCache.dir = cmp.Or(c.LocalStore, conf.DefaultOCSPCacheDir)
+	}
+	p.saveInterval = max(cmp.Or(seconds(c.SaveInterval), seconds(conf.DefaultOCSPSaveInterval)), time.Second)
+	if dir := filepath.Clean(o.StoreDir); o.StoreDir != "" && len(p.staples) > 0 {
+		if filepath.Base(dir) == "jetstream" { // its subdirectories are accounts
+			dir = filepath.Dir(dir)
+		}
+		p.ownCache.dir = filepath.Join(dir, "ocsp")
+	}
+}

@@ -1,0 +1,161 @@
+package revocation
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/asn1"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+)
+
+const (
+	// stapleTimeout bounds a request for the server's own status.
+	stapleTimeout = 5 * time.Second
+	// A staple is renewed when half of its remaining time has passed, within these bounds.
+	minRenewal = 250 * time.Millisecond
+	maxRenewal = time.Hour
+	// The delay after a failed renewal doubles from minRenewal up to maxRetry.
+	maxRetry = time.Minute
+)
+
+// stapleWindow applies to the staples of this server and of others.
+var stapleWindow = window{skew: 30 * time.Second, ttl: 48 * time.Hour}
+
+// ErrRevoked is wrapped by the error that reports the server's own certificate as revoked.
+var ErrRevoked = errors.New("revoked")
+
+// staple is the status of one of the server's certificates. Listeners with the same
+// certificate share it, and it outlives reloads that keep the certificate.
+type staple struct {
+	// Immutable after construction.
+	query query
+
+	// Guarded by mu.
+	mu       sync.Mutex
+	response *response // good or revoked; nil before the first
+	due      time.Time // of the next renewal
+	retry    time.Duration
+}
+
+// latest returns the last response, nil if there was none.
+func (s *staple) latest() *response {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.response
+}
+
+// der returns what a handshake presents: nothing once the response has expired, since
+// peers refuse an expired one even if they do not require any.
+func (s *staple) der() []byte {
+	if r := s.latest(); r.fresh(stapleWindow) || r.revoked() {
+		return r.raw
+	}
+	return nil
+}
+
+// untilDue returns the time to the next renewal.
+func (s *staple) untilDue() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Until(s.due)
+}
+
+// update records a new response, or a failure if r is nil, and schedules the next renewal.
+// It returns the time until then. [V-11]
+func (s *staple) update(r *response) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wait := maxRenewal
+	if r != nil {
+		s.response = r
+	}
+	if r.fresh(stapleWindow) {
+		s.retry = 0
+	} else {
+		s.retry = min(max(2*s.retry, minRenewal), maxRetry)
+		wait = s.retry
+	}
+	if s.response.fresh(stapleWindow) {
+		wait = min(wait, time.Until(s.response.expires(stapleWindow))/2)
+	}
+	wait = max(wait, minRenewal)
+	s.due = time.Now().Add(wait)
+	return wait
+}
+
+// renew requests a certificate's status. It returns an error unless that is good.
+func (m *Manager) renew(s *staple) error {
+	q, name := s.query, subject(s.query.cert)
+	r, err := m.fetch(q)
+	if errors.Is(err, errUnreachable) && s.latest() == nil {
+		if saved := m.own.get(q.issued); saved.fresh(stapleWindow) {
+			m.deps.Log.Warnf("Using the saved OCSP status for certificate [%s]: %v", name, err)
+			r, err = saved, nil
+		}
+	}
+	if err == nil {
+		switch r = newest(s.latest(), r); {
+		case r.status == ocsp.Unknown:
+			err = errors.New("the status is unknown")
+		case !r.revoked() && !r.current(stapleWindow):
+			err = errors.New("the response is not current")
+		}
+	}
+	if err != nil {
+		s.update(nil)
+		return fmt.Errorf("bad OCSP status update for certificate [%s]: %w", name, err)
+	}
+	wait := s.update(r)
+	m.own.put(q.cert, r)
+	if r.revoked() {
+		return s.revokedError()
+	}
+	m.deps.Log.Noticef("Found OCSP status for certificate [%s]: good, next update %s, checking again in %v",
+		name, r.expires(stapleWindow).UTC().Format(time.RFC3339), wait.Round(time.Millisecond))
+	return nil
+}
+
+func (s *staple) revokedError() error {
+	return fmt.Errorf("OCSP status for certificate [%s]: %w; replace the certificate", subject(s.query.cert), ErrRevoked)
+}
+
+// The TLS feature extension, and the feature that makes a certificate Must-Staple. [RFC 7633]
+var oidTLSFeature = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}
+
+const featureStatusRequest = 5
+
+// mustStaple reports whether a certificate is valid only with a staple.
+func mustStaple(cert *x509.Certificate) bool {
+	for _, e := range cert.Extensions {
+		if e.Id.Equal(oidTLSFeature) {
+			var features []int
+			_, err := asn1.Unmarshal(e.Value, &features)
+			return err == nil && slices.Contains(features, featureStatusRequest)
+		}
+	}
+	return false
+}
+
+// findIssuer returns the issuer of one of the server's certificates: from the rest of its
+// chain, from the configuration's authorities, or from the system's.
+func findIssuer(leaf *x509.Certificate, chain [][]byte, cfg *tls.Config) (*x509.Certificate, error) {
+	for _, der := range chain {
+		if c, err := x509.ParseCertificate(der); err == nil && leaf.CheckSignatureFrom(c) == nil {
+			return c, nil
+		}
+	}
+	var err error
+	for _, roots := range []*x509.CertPool{cfg.RootCAs, cfg.ClientCAs, nil} {
+		var chains [][]*x509.Certificate
+		chains, err = leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+		if err == nil {
+			return chains[0][min(1, len(chains[0])-1)], nil
+		}
+	}
+	return nil, fmt.Errorf("no issuers found (%w): append the issuer's certificate to cert_file, or name it in ca_file", err)
+}

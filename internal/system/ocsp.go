@@ -1,0 +1,43 @@
+package system
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+)
+
+// The types of the events about revoked certificates. [V-4]
+const (
+	typePeerReject  = "io.nats.server.advisory.v1.ocsp_peer_reject"
+	typeLinkInvalid = "io.nats.server.advisory.v1.ocsp_peer_link_invalid"
+)
+
+// certInfo describes a certificate in events.
+type certInfo struct {
+	Subject     string `json:"subject,omitempty"`
+	Issuer      string `json:"issuer,omitempty"`
+	Fingerprint []byte `json:"fingerprint,omitempty"` // SHA-256 of Raw
+	Raw         []byte `json:"raw,omitempty"`
+}
+
+func describeCert(c *x509.Certificate) certInfo {
+	sum := sha256.Sum256(c.Raw)
+	return certInfo{Subject: c.Subject.String(), Issuer: c.Issuer.String(), Fingerprint: sum[:], Raw: c.Raw}
+}
+
+// PeerRejected publishes that ocsp_peer has refused a connection of a kind. [V-4]
+func (s *System) PeerRejected(kind string, peer *x509.Certificate, reason string) {
+	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.CONN.REJECT", func() any {
+		e := s.event(typePeerReject)
+		e["kind"], e["peer"], e["reason"] = kind, describeCert(peer), reason
+		return e
+	})
+}
+
+// PeerLinkInvalid publishes that a certificate in a peer's chain is not good. [V-4]
+func (s *System) PeerLinkInvalid(peer, link *x509.Certificate, reason string) {
+	s.publish("$SYS.SERVER."+s.id+".OCSP.PEER.LINK.INVALID", func() any {
+		e := s.event(typeLinkInvalid)
+		e["link"], e["peer"], e["reason"] = describeCert(link), describeCert(peer), reason
+		return e
+	})
+}
