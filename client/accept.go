@@ -25,6 +25,9 @@ func (s *Server) Serve(nc net.Conn) {
 		if failed := (handshakeError{}); errors.As(err, &failed) {
 			reason = protocol.TLSHandshakeFailure
 			s.broker.Log().Errorf("%s - TLS handshake error: %v", c.conn, err)
+		} else if errors.As(err, new(netx.ProxyError)) {
+			reason = protocol.ProtocolViolation
+			s.broker.Log().Warnf("Error reading PROXY protocol header from %s: %v", nc.RemoteAddr(), err)
 		}
 		c.conn.Discard(reason)
 		return
@@ -37,6 +40,7 @@ func (s *Server) Serve(nc net.Conn) {
 // handshake_first nothing can be sent before closing.
 func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c := s.newConn(nc)
+	_ = c.readProxyHeader(refusedHeaderTimeout) // it is refused in any case
 	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst {
 		info := c.newInfo()
 		defer info.free()
@@ -55,15 +59,15 @@ func (e handshakeError) Unwrap() error { return e.error }
 // startTransport sends INFO and does the TLS handshake, in the configured order.
 func (c *Conn) startTransport(nc net.Conn) error {
 	s := c.server.Settings()
-	if s.TLS == nil {
-		return c.sendInfo(nc)
-	}
-	if s.HandshakeFirst {
+	if s.TLS != nil && s.HandshakeFirst {
 		first, err := c.waitForTLS(nc, s.TLSFallback)
 		if err != nil {
 			return err
 		}
 		if first != nil {
+			if err := c.readProxyHeader(proxyHeaderTimeout); err != nil {
+				return err
+			}
 			c.conn.SetTLSFirst()
 			tc, err := c.handshake(first, s)
 			if err != nil {
@@ -74,6 +78,10 @@ func (c *Conn) startTransport(nc net.Conn) error {
 		nc = c.conn.Transport() // includes the bytes already peeked
 	}
 	if err := c.sendInfo(nc); err != nil {
+		return err
+	}
+	// INFO goes first, because a client without a header waits for it.
+	if err := c.readProxyHeader(proxyHeaderTimeout); err != nil || s.TLS == nil {
 		return err
 	}
 	if s.AllowNonTLS {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -27,7 +28,8 @@ type Conn struct {
 	scratch      []byte
 
 	// Read anywhere.
-	ponged    atomic.Bool // its first PING was answered
+	proxy     *netx.ProxyConn // the socket, if it may begin with a PROXY protocol header
+	ponged    atomic.Bool     // its first PING was answered
 	authTimer atomic.Pointer[time.Timer]
 }
 
@@ -36,6 +38,7 @@ const nonceBytes = 11
 
 func (s *Server) newConn(nc net.Conn) *Conn {
 	c := &Conn{server: s, verbose: true, pedantic: true}
+	c.proxy, _ = nc.(*netx.ProxyConn)
 	c.conn = s.broker.NewConn(nc, core.KindClient, c)
 	c.Operations = core.NewOperations(c.conn, protocol.Client, c)
 	s.conns.Store(c.conn.ID(), c)

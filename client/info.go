@@ -24,7 +24,9 @@ func (c *Conn) newInfo() *infoLine {
 	i.Headers = !s.NoHeaders
 	i.MaxPayload = c.conn.MaxPayload()
 	i.ClientID = c.conn.ID()
-	i.ClientIP, _ = c.conn.RemoteHost()
+	if i.ClientIP = ""; c.proxy == nil || c.proxy.Decided() { // [V-20]
+		i.ClientIP, _ = c.conn.RemoteHost()
+	}
 	i.Nonce = c.conn.Nonce()
 	i.AuthRequired = s.AuthRequired && !s.DefaultUser
 	if s.TLS != nil {

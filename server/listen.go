@@ -44,8 +44,17 @@ func (s *Server) startClients(opts *Options) error {
 	if opts.TLSConfig != nil {
 		s.log.Noticef("TLS required for client connections")
 	}
-	s.goroutines.Go("accept", func() { s.acceptLoop(l, func(nc net.Conn) { s.serveClient(nc, s.clients) }) })
+	s.goroutines.Go("accept", func() { s.acceptLoop(l, func(nc net.Conn) { s.serveClient(s.behindProxy(nc), s.clients) }) })
 	return nil
+}
+
+// behindProxy lets a client's socket begin with a PROXY protocol header, if the options in
+// force allow one. [V-20]
+func (s *Server) behindProxy(nc net.Conn) net.Conn {
+	if opts := s.getOpts(); opts.ProxyProtocol {
+		return netx.NewProxyConn(nc, opts.ProxyProtocolTrusted)
+	}
+	return nc
 }
 
 // acceptLoop serves every connection of a listener until it is closed.

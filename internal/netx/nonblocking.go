@@ -21,7 +21,7 @@ func Raw(nc net.Conn) (syscall.RawConn, bool) {
 	if !canWrite {
 		return nil, false
 	}
-	if c, ok := nc.(readAhead); ok {
+	for c, ok := nc.(readAhead); ok; c, ok = nc.(readAhead) {
 		nc = c.WritesTo()
 	}
 	var sc syscall.Conn

@@ -1,0 +1,119 @@
+package netx
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// ProxyConn is a socket that may begin with a PROXY protocol header. Read leaves the header
+// out, and RemoteAddr then returns its source address. [V-20]
+type ProxyConn struct {
+	net.Conn
+	trusted bool
+	source  atomic.Pointer[net.TCPAddr] // nil without one
+	decided atomic.Bool                 // the header has been read, or there is none
+	ahead   []byte                      // read from the socket and not yet by the caller
+}
+
+// ProxyError is the error for a header that is invalid, late, or from an untrusted address.
+type ProxyError struct{ error }
+
+// Unwrap returns what went wrong.
+func (e ProxyError) Unwrap() error { return e.error }
+
+var errUntrustedProxy = errors.New("the address is not among the trusted networks of proxy_protocol")
+
+// NewProxyConn wraps an accepted socket. If trusted is not empty, a header from outside its
+// networks is an error. [V-21]
+func NewProxyConn(nc net.Conn, trusted []netip.Prefix) *ProxyConn {
+	tcp, _ := nc.RemoteAddr().(*net.TCPAddr)
+	peer := tcp.AddrPort().Addr().Unmap().WithZone("")
+	contains := func(p netip.Prefix) bool { return p.Contains(peer) }
+	return &ProxyConn{Conn: nc, trusted: len(trusted) == 0 || slices.ContainsFunc(trusted, contains)}
+}
+
+// Decided reports whether RemoteAddr is final.
+func (p *ProxyConn) Decided() bool { return p.decided.Load() }
+
+// ReadHeader waits, at most limit, until the header or the first other bytes have arrived.
+func (p *ProxyConn) ReadHeader(limit time.Duration) error {
+	if p.Decided() {
+		return nil
+	}
+	if err := p.SetReadDeadline(time.Now().Add(limit)); err != nil {
+		return err
+	}
+	switch err := p.readHeader(); {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return ProxyError{err}
+	case err != nil:
+		return err
+	}
+	return p.SetReadDeadline(time.Time{})
+}
+
+// readHeader can be called again after a timeout: it keeps what it has read.
+func (p *ProxyConn) readHeader() error {
+	const readSize = 256
+	for {
+		source, n, err := parseProxyHeader(p.ahead)
+		switch {
+		case err == nil && n > 0 && !p.trusted:
+			return ProxyError{errUntrustedProxy}
+		case err == nil:
+			if source.IsValid() {
+				p.source.Store(net.TCPAddrFromAddrPort(source))
+			}
+			p.consume(n)
+			p.decided.Store(true)
+			return nil
+		case !errors.Is(err, errShortHeader):
+			return ProxyError{err}
+		}
+		have := len(p.ahead)
+		p.ahead = slices.Grow(p.ahead, readSize)
+		n, err = p.Conn.Read(p.ahead[have : have+readSize])
+		p.ahead = p.ahead[:have+n]
+		if n == 0 && err != nil {
+			return err
+		}
+	}
+}
+
+// consume drops n bytes that were read ahead, and the buffer with the last of them.
+func (p *ProxyConn) consume(n int) {
+	if p.ahead = p.ahead[n:]; len(p.ahead) == 0 {
+		p.ahead = nil
+	}
+}
+
+// Read returns what follows the header.
+func (p *ProxyConn) Read(b []byte) (int, error) {
+	if !p.Decided() {
+		if err := p.readHeader(); err != nil {
+			return 0, err
+		}
+	}
+	if len(p.ahead) == 0 {
+		return p.Conn.Read(b)
+	}
+	n := copy(b, p.ahead)
+	p.consume(n)
+	return n, nil
+}
+
+// RemoteAddr returns the header's source address, or else that of the socket.
+func (p *ProxyConn) RemoteAddr() net.Addr {
+	if source := p.source.Load(); source != nil {
+		return source
+	}
+	return p.Conn.RemoteAddr()
+}
+
+// WritesTo returns the socket itself, so that publishers can write to it without blocking.
+func (p *ProxyConn) WritesTo() net.Conn { return p.Conn }

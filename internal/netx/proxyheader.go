@@ -1,0 +1,116 @@
+package netx
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// The beginnings of the two versions of a PROXY protocol header. [V-20]
+const (
+	proxyV1 = "PROXY "
+	proxyV2 = "\r\n\r\n\x00\r\nQUIT\n"
+)
+
+// The limits of a header, in bytes. [V-21]
+const (
+	maxProxyV1 = 107  // by the protocol
+	maxProxyV2 = 4096 // load balancers send a few hundred with all their extensions
+)
+
+// The bytes behind the signature of version 2.
+const (
+	proxyLocal   = 0x20 // version and command
+	proxyRelayed = 0x21
+
+	proxyUnspecified = 0x00 // address family and transport
+	proxyTCP4        = 0x11
+	proxyTCP6        = 0x21
+	proxyUnix        = 0x31
+)
+
+// errShortHeader means that more bytes are needed to decide.
+var errShortHeader = errors.New("incomplete header")
+
+// parseProxyHeader parses the PROXY protocol header at the beginning of b, and returns its
+// length, 0 if b begins with something else. source is not valid if the header has no
+// TCP address, as that of a load balancer's own health check.
+func parseProxyHeader(b []byte) (source netip.AddrPort, n int, err error) {
+	begins := func(signature string) bool {
+		return strings.HasPrefix(signature, string(b[:min(len(b), len(signature))]))
+	}
+	switch {
+	case begins(proxyV1):
+		return parseProxyV1(b)
+	case begins(proxyV2):
+		return parseProxyV2(b)
+	}
+	return source, 0, nil
+}
+
+// parseProxyV1 parses a line such as "PROXY TCP4 192.0.2.1 192.0.2.2 50000 4222\r\n".
+func parseProxyV1(b []byte) (source netip.AddrPort, n int, err error) {
+	n = bytes.IndexByte(b[:min(len(b), maxProxyV1)], '\n') + 1
+	switch {
+	case n == 0 && len(b) >= maxProxyV1:
+		return source, 0, fmt.Errorf("version 1 header is longer than %d bytes", maxProxyV1)
+	case n == 0:
+		return source, 0, errShortHeader
+	}
+	line, ok := strings.CutSuffix(string(b[len(proxyV1):n]), "\r\n")
+	words := strings.Split(line, " ")
+	if ok && words[0] == "UNKNOWN" {
+		return source, n, nil
+	}
+	if ok && len(words) == 5 {
+		from, fromOK := proxyAddress(words[0], words[1], words[3])
+		if _, toOK := proxyAddress(words[0], words[2], words[4]); fromOK && toOK {
+			return from, n, nil
+		}
+	}
+	return source, 0, fmt.Errorf("invalid version 1 header %q", b[:n])
+}
+
+// proxyAddress parses an address of version 1, and reports whether it is one of the family.
+func proxyAddress(family, host, port string) (netip.AddrPort, bool) {
+	addr, hostErr := netip.ParseAddr(host)
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	fits := family == "TCP4" && addr.Is4() || family == "TCP6" && addr.Is6() && addr.Zone() == ""
+	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), hostErr == nil && portErr == nil && fits
+}
+
+// parseProxyV2 parses the binary form. It skips the extensions behind the addresses.
+func parseProxyV2(b []byte) (source netip.AddrPort, n int, err error) {
+	const fixed = len(proxyV2) + 4 // with command, family and length
+	if len(b) < fixed {
+		return source, 0, errShortHeader
+	}
+	command, family := b[fixed-4], b[fixed-3]
+	n = fixed + int(binary.BigEndian.Uint16(b[fixed-2:]))
+	switch {
+	case command != proxyLocal && command != proxyRelayed:
+		return source, 0, fmt.Errorf("unknown version or command %#02x", command)
+	case n > maxProxyV2:
+		return source, 0, fmt.Errorf("version 2 header of %d bytes is longer than %d", n, maxProxyV2)
+	case len(b) < n:
+		return source, 0, errShortHeader
+	case command == proxyLocal, family == proxyUnspecified, family == proxyUnix:
+		return source, n, nil
+	case family != proxyTCP4 && family != proxyTCP6:
+		return source, 0, fmt.Errorf("address family and transport %#02x are not TCP", family)
+	}
+	size := 4 // of an address; source and destination are followed by their ports
+	if family == proxyTCP6 {
+		size = 16
+	}
+	body := b[fixed:n]
+	if len(body) < 2*size+4 {
+		return source, 0, errors.New("version 2 header is too short for its addresses")
+	}
+	addr, _ := netip.AddrFromSlice(body[:size])
+	return netip.AddrPortFrom(addr.Unmap(), binary.BigEndian.Uint16(body[2*size:])), n, nil
+}
