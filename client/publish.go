@@ -39,13 +39,14 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 
 // publishMsg maps, checks and delivers the message of the top frame.
 func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
-	if maps := m.Account.Mappings(); maps != nil && c.applyMappings(maps, m) {
-		pub.CountReceived(m.Account, m.Size())
-		pub.Drop(m, drops.Mapping, nil)
-		c.replyOK()
-		return nil
-	}
 	pub.CountReceived(m.Account, m.Size())
+	if maps := m.Account.Mappings(); maps != nil {
+		if why, lost := c.applyMappings(maps, m); lost {
+			pub.Drop(m, why, nil)
+			c.replyOK()
+			return nil
+		}
+	}
 	if e := c.checkPublish(pub, m); e != nil {
 		pub.Drop(m, drops.PublishDenied, nil)
 		return e
@@ -57,12 +58,15 @@ func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 	return nil
 }
 
-// applyMappings applies the account's mappings and reports whether they discard the message.
-// [T-24]
-func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (lost bool) {
+// applyMappings applies the account's mappings and reports whether they discard the message, and why.
+// [A-15] [T-24]
+func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (why drops.Reason, lost bool) {
 	to, matched, lost := maps.Map(c.scratch[:0], m.Subject)
 	if !matched {
-		return false
+		return why, false
+	}
+	if c.server.broker.Outgrows(m.Subject, to) {
+		return drops.SubjectTooLong, true
 	}
 	if !lost {
 		c.scratch = append(c.scratch[:0], to...)
@@ -71,7 +75,7 @@ func (c *Conn) applyMappings(maps *subject.Mappings, m *core.Msg) (lost bool) {
 	if m.Trace != nil {
 		m.Trace.Mapping(string(to))
 	}
-	return lost
+	return drops.Mapping, lost
 }
 
 // checkPublish returns the error for a message that the client may not publish. The

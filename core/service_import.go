@@ -134,6 +134,8 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 	switch {
 	case !im.setSubject(n, m):
 		p.Drop(n, drops.Mapping, nil)
+	case p.broker.Outgrows(m.Subject, n.Subject):
+		p.Drop(m, drops.SubjectTooLong, nil)
 	case im.traceRequest(n, m):
 		delivered = im.sendRequest(p, n, m)
 	}
@@ -209,6 +211,9 @@ func (im *ServiceImport) setSubject(n, m *Msg) bool {
 		n.Subject = n.subject
 	default:
 		n.Subject = m.Subject
+	}
+	if im.From.broker.Outgrows(m.Subject, n.Subject) {
+		return true // the caller drops it, before a mapping multiplies it again
 	}
 	return n.applyMappings()
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/drops"
 	"github.com/midge-nats/midge/internal/token"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -81,7 +82,12 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 			n.intent = IntentOutput
 		}
 		n.subject, n.Subject, n.Reply, n.Deliver = reply, reply, m.Reply, m.Deliver
-		delivered = (more != nil && more.returns != nil || n.applyMappings()) && copyAnswer(n, m) && p.Publish(n)
+		goesOn := more != nil && more.returns != nil || n.applyMappings()
+		if goesOn && p.broker.Outgrows(reply, n.Subject) {
+			goesOn = false
+			p.Drop(n, drops.SubjectTooLong, nil)
+		}
+		delivered = goesOn && copyAnswer(n, m) && p.Publish(n)
 	}
 	p.popImport(n)
 	switch {

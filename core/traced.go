@@ -105,8 +105,7 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 		p.broker.NextSeq()
 		return
 	}
-	p.traceScratch = r.Append(p.traceScratch[:0], server, p.broker.NextSeq(), now)
-	header, body := r.Encode(p.traceScratch)
+	header, body := p.encodeTrace(r, server, acc, now)
 	p.PublishInternal(acc, p.destScratch, nil, header, body)
 }
 

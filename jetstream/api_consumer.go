@@ -107,7 +107,10 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 
 // consumerEnv returns the context in which the configurations of a stream's consumers are validated.
 func (t *tenant) consumerEnv(s *stream.Stream) api.ConsumerEnv {
-	return api.ConsumerEnv{Stream: s.Config(), MaxAckPending: t.MaxAckPending(s.Config()), MaxBatch: t.engine.opts.Limits.MaxRequestBatch}
+	return api.ConsumerEnv{
+		Stream: s.Config(), MaxAckPending: t.MaxAckPending(s.Config()), MaxBatch: t.engine.opts.Limits.MaxRequestBatch,
+		MaxSubject: t.engine.broker.MaxSubject(),
+	}
 }
 
 // MaxAckPending implements Host.

@@ -18,7 +18,7 @@ func (t *tenant) env(replicas int) *api.StreamEnv {
 	account, _ := t.limitsOf(replicas)
 	limit := t.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
-		Account: account, MaxDuplicate: limit, MaxPayload: t.engine.opts.MaxPayload,
+		Account: account, MaxDuplicate: limit, MaxPayload: t.engine.opts.MaxPayload, MaxSubject: t.engine.broker.MaxSubject(),
 		Origin: t.findConfig,
 	}
 }

@@ -62,7 +62,7 @@ func newTenant(e *Engine, acc *core.Account) *tenant {
 			FullAddresses: o.FullAddresses, Lifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
-		Account: acc, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: t,
+		Account: acc, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: t, Halted: t.reopenHalted,
 		Readers: origin.NewReaders(acc, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), Folder: t.folder}),
 	}
 	return t

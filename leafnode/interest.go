@@ -65,6 +65,9 @@ func (m *Manager) countGatewayInterest(account string, i link.Interest, by int32
 // cluster's are not, nor those of other leafnodes if it is isolated. A spoke sends its hub only its
 // own interest and that of its spokes. [leafnode.md 7.1] [L-10] [L-11]
 func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
+	if s.Private() && strings.HasPrefix(s.Subject(), loopPrefix) {
+		return false
+	}
 	o := s.Conn()
 	if o == nil {
 		return true
@@ -137,6 +140,9 @@ func (c *Conn) appendInterest(dst []byte, i link.Interest, n int32) []byte {
 		return dst
 	}
 	in := &protocol.Interest{Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
+	if !c.conn.MayAnnounce(c.account, in) {
+		return dst
+	}
 	if n > 0 {
 		return protocol.AppendLeafSub(dst, in)
 	}

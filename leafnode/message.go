@@ -44,9 +44,9 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		c.requesters.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayAnswer(m.Subject) {
-		lost := c.applyMappings(m)
+		why, lost := c.applyMappings(m)
 		if lost {
-			c.conn.Publisher().Drop(m, drops.Mapping, nil)
+			c.conn.Publisher().Drop(m, why, nil)
 		}
 		if system && !c.extendsDomain && bytes.HasPrefix(m.Subject, apiPrefix) { // [P-32]
 			c.requesters.correctAccount(m)
@@ -71,22 +71,25 @@ func (c *Conn) mayReceive(subj []byte) bool {
 	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, servicePrefix) || bytes.HasPrefix(subj, ackPrefix)
 }
 
-// applyMappings applies the account's mappings and reports whether they discard the message. A
-// mapping voids the sender's choice of queue groups. [T-24]
-func (c *Conn) applyMappings(m *core.Msg) (lost bool) {
+// applyMappings applies the account's mappings and reports whether they discard the message, and
+// why. A mapping voids the sender's choice of queue groups. [T-24]
+func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	maps := c.account.Mappings()
 	if maps == nil {
-		return false
+		return why, false
 	}
 	to, matched, lost := maps.Map(nil, m.Subject)
 	if !matched || lost {
-		return lost
+		return drops.Mapping, lost
+	}
+	if c.conn.Broker().Outgrows(m.Subject, to) {
+		return drops.SubjectTooLong, true
 	}
 	if m.Trace != nil {
 		m.Trace.Mapping(string(to))
 	}
 	m.Subject, m.QueuesOnly = to, false
-	return false
+	return why, false
 }
 
 // mayTrace reports whether the other server could itself publish to a destination, and

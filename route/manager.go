@@ -193,7 +193,7 @@ func (m *Manager) info() *protocol.Info {
 			i.IP = "nats-route://" + netx.Join(host, port) + "/"
 		}
 	}
-	i.Headers = true
+	i.Headers, i.MaxControlLine = true, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.AuthRequired = m.settings().Username != ""
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
 	i.CanStaple = i.TLSRequired

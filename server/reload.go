@@ -117,6 +117,7 @@ func (s *Server) applyOptions(old, next *Options, st *setup) {
 		s.log.Errorf("Reload: %v", err)
 	}
 	s.broker.SetNoStall(next.NoFastProducerStall)
+	s.broker.SetSizeLimits(int64(next.MaxPayload), int(next.MaxControlLine))
 	if s.system != nil {
 		s.broker.SetServer(s.serverBlock(next))
 		if linked(next) {

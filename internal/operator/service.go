@@ -122,7 +122,11 @@ func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher
 			return false // this server's own request, which is for others
 		}
 		r := &claimsRequest{account: accountToken(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
-		return s.jobs.Push(func(p *core.Publisher) { answer(p, r) })
+		return s.jobs.Push(func(p *core.Publisher) {
+			if err := p.Guard("claims request", subject, func() { answer(p, r) }); err != nil {
+				s.replyError(p, r, r.account, "request failed", err)
+			}
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("claims service %q: %w", subject, err)

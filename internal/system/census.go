@@ -37,19 +37,24 @@ const settlePatience = 200 * time.Millisecond
 // LimitsChanged is called when an account's limits have changed. [M-8]
 func (s *System) LimitsChanged(acc *core.Account) {
 	if l := acc.Limits(); l.Connections >= 0 || l.Leafnodes >= 0 {
-		s.census.mu.Lock()
-		if s.census.accounts == nil {
-			s.census.accounts = make(map[*core.Account]*elsewhere)
-		}
-		if e := s.census.accounts[acc]; e != nil {
-			s.applyRemoteConns(acc, e)
-		} else {
-			s.census.accounts[acc] = &elsewhere{conns: make(map[string]population)}
-		}
-		s.census.mu.Unlock()
+		s.watchAccount(acc)
 		s.countRemoteConns()
 	}
 	s.accountConns(acc)
+}
+
+// watchAccount begins to count an account's connections on other servers, or applies the count.
+func (s *System) watchAccount(acc *core.Account) {
+	s.census.mu.Lock()
+	defer s.census.mu.Unlock()
+	if s.census.accounts == nil {
+		s.census.accounts = make(map[*core.Account]*elsewhere)
+	}
+	if e := s.census.accounts[acc]; e != nil {
+		s.applyRemoteConns(acc, e)
+	} else {
+		s.census.accounts[acc] = &elsewhere{conns: make(map[string]population)}
+	}
 }
 
 // countRemoteConns subscribes to what other servers announce for limited accounts, if

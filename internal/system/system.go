@@ -130,7 +130,7 @@ func (s *System) loop() {
 		}
 		batch = s.jobs.PopAll(batch[:0])
 		for _, do := range batch {
-			do(p)
+			_ = p.Guard("an event or request of", s.account.Name(), func() { do(p) }) // it is logged, and nobody waits
 		}
 		clear(batch)
 		p.EndBatch()

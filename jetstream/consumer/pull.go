@@ -29,6 +29,10 @@ type pullRequest struct {
 	MinAcks    uint64        `json:"min_ack_pending"`
 }
 
+// shortestPullBeat is the least time between a pull's heartbeats. With a nanosecond the stream would
+// do nothing else.
+const shortestPullBeat = 10 * time.Millisecond
+
 // pull is a request that waits for messages.
 type pull struct {
 	pullRequest
@@ -103,6 +107,9 @@ func (c *Consumer) handlePull(m *Message) {
 			c.sendStatus(m.Reply, "409 Exceeded MaxWaiting")
 		}
 		return
+	}
+	if r.Heartbeat > 0 {
+		r.Heartbeat = max(r.Heartbeat, shortestPullBeat)
 	}
 	p := &pull{pullRequest: r, reply: bytes.Clone(m.Reply), left: r.Batch, bytes: r.MaxBytes}
 	if r.Expires != 0 {

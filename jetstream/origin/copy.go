@@ -185,10 +185,14 @@ func (o *Origin) mapSubject(subj []byte) ([]byte, bool) {
 		if m.to == nil {
 			return subj, true
 		}
-		if to, ok := m.to.Apply(string(subj)); ok {
-			return []byte(to), true
+		to, ok := m.to.Apply(string(subj))
+		switch {
+		case !ok:
+			return nil, false
+		case o.env.Account.Broker().Outgrows(subj, []byte(to)):
+			return subj, true // rather than lose the message, or hold up all behind it
 		}
-		return nil, false
+		return []byte(to), true
 	}
 	return nil, false
 }

@@ -297,13 +297,21 @@ func (p *Peers) receiveAnswer(b []byte) error {
 	return nil
 }
 
+// answerCall answers one call. A panic fails this call only.
+func (p *Peers) answerCall(pub *core.Publisher, c *Call) (body any, err *api.Error) {
+	if failed := pub.Guard("another server's request", c.What, func() { body, err = p.opt.Answer(pub, c) }); failed != nil {
+		return nil, api.ErrStreamGeneralError.With(failed)
+	}
+	return body, err
+}
+
 // answerCalls answers what other servers ask.
 func (p *Peers) answerCalls() {
 	pub := p.opt.Broker.NewPublisher(core.KindJetStream)
 	for {
 		select {
 		case c := <-p.inbox:
-			body, err := p.opt.Answer(pub, c)
+			body, err := p.answerCall(pub, c)
 			pub.EndBatch()
 			if c.ID == 0 {
 				continue

@@ -17,6 +17,8 @@ import (
 
 // Hot path.
 
+var errSubjectTooLong = errors.New("subject is too long")
+
 // refusal is why a message is not stored. A nil err means that it is a duplicate.
 type refusal struct {
 	err   *api.Error
@@ -31,6 +33,9 @@ func (s *Stream) check(p *publication) *refusal {
 	p.subject = s.transformSubject(p.subject)
 	if why := checkRecordSize(p, s.isShared()); why != nil {
 		return why
+	}
+	if len(p.subject) > s.Env.Broker.MaxSubject() {
+		return &refusal{err: api.ErrStreamStoreFailed.With(errSubjectTooLong)}
 	}
 	if c.Sealed {
 		return &refusal{err: api.ErrStreamSealed}

@@ -80,9 +80,9 @@ func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Erro
 	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
 	copies := h.ScheduleSource != nil
 	switch {
-	case !subject.ValidLiteral(target) || target == own:
+	case !subject.ValidLiteral(target) || target == own || len(target) > s.Env.Broker.MaxSubject():
 		return api.ErrMessageSchedulesTargetInvalid
-	case copies && (!subject.ValidLiteral(source) || source == target || source == own):
+	case copies && (!subject.ValidLiteral(source) || source == target || source == own || len(source) > s.Env.Broker.MaxSubject()):
 		return api.ErrMessageSchedulesSourceInvalid
 	case !s.hasSubject(target):
 		return api.ErrMessageSchedulesTargetInvalid

@@ -75,6 +75,7 @@ type Stream struct {
 	dedupe  dedupe.IDs // message ids, those of messages that are gone too
 
 	broken error    // why this copy of a replicated stream cannot go on, see unlessBroken
+	halted error    // set by a panic, see guard
 	divert Diverter // nil except around a change of leader
 
 	subsMu    sync.Mutex           // guards subs where the stream has copies
@@ -99,8 +100,18 @@ func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
 	s.busy.Lock()
+	if !s.guard(s.runTurns) || s.halted != nil {
+		s.halt()
+	}
+}
+
+// runTurns is the body of loop. It begins and ends with busy held.
+func (s *Stream) runTurns() {
+	if s.halted != nil {
+		return
+	}
 	s.endTurn()
-	for s.awaitWork() {
+	for s.awaitWork() && s.halted == nil {
 		s.runEvents()
 		if s.isStuck() {
 			s.waitForGroup()
@@ -111,6 +122,9 @@ func (s *Stream) loop() {
 		s.deliver(deliveryBudget)
 		s.commitDeliveries()
 		s.endTurn()
+	}
+	if s.halted != nil {
+		return
 	}
 	s.work = s.inbox.takeAll(s.freeWork()) // what was pushed before the inbox closed
 	s.runTurn()
@@ -174,6 +188,14 @@ func (s *Stream) Work() {
 		s.inbox.signal()
 		return
 	}
+	if s.halted != nil || !s.guard(s.runQuickTurn) {
+		s.busy.Unlock()
+		s.inbox.signal() // the stream's goroutine halts
+	}
+}
+
+// runQuickTurn is the body of Work. It unlocks busy.
+func (s *Stream) runQuickTurn() {
 	if !s.Messages.Quick() || !s.runLeftEvents() {
 		s.busy.Unlock()
 		s.inbox.signal()
@@ -351,6 +373,9 @@ func (s *Stream) shrink() {
 		return
 	}
 	defer s.busy.Unlock()
+	if s.halted != nil {
+		return
+	}
 	var quiet bool
 	if s.work, quiet = s.inbox.shrink(s.freeWork()); quiet && len(s.effects) == 0 {
 		s.recs, s.owners, s.effects, s.spare, s.scratch = nil, nil, nil, nil, store.Record{}
