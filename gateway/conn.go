@@ -139,11 +139,15 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 func (c *Conn) setInfo(info *protocol.Info) {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
-	c.conn.SetLink(formatWithoutOrigin, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
+	style := core.LinkStyle(formatWithoutOrigin)
+	if info.GatewayOrigin { // [G-41]
+		style, c.Parser.GatewayOrigin = protocol.AppendRouteMsg, !c.Outbound()
+	}
+	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
 }
 
-// formatWithoutOrigin writes control lines of gateways: they do not know LMSG.
+// formatWithoutOrigin writes control lines for a gateway that does not know LMSG.
 func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 	m.Origin = nil
 	return protocol.AppendRouteMsg(dst, m)

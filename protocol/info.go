@@ -69,7 +69,8 @@ type Info struct {
 	GatewayCmd        int      `json:"gateway_cmd,omitempty"`
 	GatewayCmdPayload []byte   `json:"gateway_cmd_payload,omitempty"` // base64 of the account name
 	GatewayNewReply   bool     `json:"gateway_nrp,omitempty"`
-	GatewayIOM        bool     `json:"gateway_iom,omitempty"` // every account is interest-only
+	GatewayIOM        bool     `json:"gateway_iom,omitempty"`    // every account is interest-only
+	GatewayOrigin     bool     `json:"gateway_origin,omitempty"` // midge's own: takes LMSG [G-41]
 
 	// Leafnodes. [leafnode.md 2.1]
 	LeafURLs      []string `json:"leafnode_urls,omitempty"`

@@ -7,13 +7,13 @@ package protocol
 const maxKeptQueues = 256
 
 // prefix returns which arguments come before the subject on this link: the origin
-// cluster, on a route only, and the account, but on leafnode links and dedicated
+// cluster, between routes and some gateways, and the account, but on leafnode links and dedicated
 // routes. [route.md 11, leafnode.md 1]
 func (p *Parser) prefix(origin bool) (hasOrigin, hasAccount bool) {
 	if p.Dialect == Leaf {
 		return false, false
 	}
-	return origin && p.Dialect == Route, !p.Dedicated
+	return origin && (p.Dialect == Route || p.GatewayOrigin), !p.Dedicated
 }
 
 // scope reads origin and account from the front of arg.

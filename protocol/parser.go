@@ -41,6 +41,9 @@ type Parser struct {
 	// UnsubOrigin is set if LS- carries the origin cluster on this route: both sides
 	// advertised lnocu, or ln.
 	UnsubOrigin bool
+	// GatewayOrigin is set if this gateway link carries LMSG as a route does: both sides
+	// advertised gateway_origin. [G-41]
+	GatewayOrigin bool
 
 	// Results, valid until the next call. An operation sets the fields that
 	// belong to it and leaves the others as they were.
@@ -120,7 +123,7 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	} else if n := p.quickHPub(buf); n > 0 {
 		return OpHPub, n, nil
 	}
-	v, err := findVerb(p.Dialect, buf)
+	v, err := findVerb(p.verbs(), buf)
 	if err != nil {
 		return OpNone, 0, err
 	}

@@ -2,6 +2,8 @@ package protocol
 
 // Hot path.
 
+import "slices"
+
 // verb is one word that a peer may send.
 type verb struct {
 	word  string // upper case
@@ -89,13 +91,23 @@ var verbs = [...][]verb{
 	},
 }
 
+// gatewayOriginVerbs are the words of a gateway link with Parser.GatewayOrigin.
+var gatewayOriginVerbs = append(slices.Clone(verbs[Gateway]), verb{word: "LMSG", op: OpHMsg, blank: true, sizes: 2, leaf: true})
+
+// verbs returns the words that the peer may send.
+func (p *Parser) verbs() []verb {
+	switch {
+	case p.GatewayOrigin:
+		return gatewayOriginVerbs
+	case int(p.Dialect) >= len(verbs):
+		return nil
+	}
+	return verbs[p.Dialect]
+}
+
 // findVerb finds the verb that buf starts with, in any case. Nil without an
 // error means that buf ends inside a word. [P-1]
-func findVerb(d Dialect, buf []byte) (*verb, error) {
-	if int(d) >= len(verbs) {
-		return nil, ErrUnknownOp
-	}
-	list := verbs[d]
+func findVerb(list []verb, buf []byte) (*verb, error) {
 	err := ErrUnknownOp
 	for i := range list {
 		v := &list[i]
