@@ -40,11 +40,11 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	if err != nil {
 		return nil, fmt.Errorf("command line of the server: %w", err)
 	}
-	values, _, err := serverArgs(strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")[1:])
+	values, _, err := serverArgs(p.imageArgs(strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")[1:]))
 	if err != nil {
 		return nil, fmt.Errorf("command line of the server: %w", err)
 	}
-	if err := values.addEnvironment(p.getenv); err != nil {
+	if err := p.completeFlags(values); err != nil {
 		return nil, err
 	}
 	opts := &conf.Options{}

@@ -31,6 +31,7 @@ func main() {
 
 // run returns the exit status.
 func (p *program) run(args []string) int {
+	args = p.imageArgs(args)
 	if len(args) > 0 && isCommand(args[0]) && !(args[0] == "help" && !isHelpTopic(args[1:])) {
 		return p.runCommand(args)
 	}

@@ -38,8 +38,8 @@ func (p *program) runServer(args []string) int {
 		}
 		return 0
 	}
-	if err := values.addEnvironment(p.getenv); err != nil {
-		return p.fail(withRemedy(err, "correct or unset the variable"))
+	if err := p.completeFlags(values); err != nil {
+		return p.fail(err)
 	}
 	if values.isSet("t") {
 		return p.testConfig(values)

@@ -187,3 +187,46 @@ func TestMountedConfiguration(t *testing.T) {
 		t.Errorf("clients were not given their time:\n%s", log)
 	}
 }
+
+// A configuration is read where the official images read theirs, with any of their commands,
+// and the health check follows it.
+func TestOfficialPaths(t *testing.T) {
+	const config = "authorization { user: u, password: p }\nproxy_protocol: true\n"
+	for name, c := range map[string]struct{ path, more, command string }{
+		"scratch":         {"/nats-server.conf", "", ""},
+		"alpine":          {"/etc/nats/nats-server.conf", "http_port: 9000", ""},
+		"scratch command": {"/nats-server.conf", "", "-c nats-server.conf"},
+		"alpine command":  {"/etc/nats/nats-server.conf", "http_port: 9000", "nats-server -js"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := start(t, map[string]string{c.path: config + c.more}, append([]string{"--"}, strings.Fields(c.command)...)...)
+			url := server.connect(t, nats.UserInfo("u", "p")).ConnectedUrl()
+			if nc, err := nats.Connect(url); err == nil {
+				nc.Close()
+				t.Error("a client without a password is let in")
+			}
+			server.becomesHealthy(t)
+			if log := docker(t, "logs", server.id); strings.Contains(log, ":8222") {
+				t.Errorf("it opens a monitoring port that the file does not have:\n%s", log)
+			}
+		})
+	}
+}
+
+// Without a mounted file the commands of the official images start an open server.
+func TestOfficialCommands(t *testing.T) {
+	for command, logged := range map[string]string{
+		"": ":8222", "-c nats-server.conf": ":8222", "nats-server --config /etc/nats/nats-server.conf": ":8222", "nats-server -js": "JetStream",
+	} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			server := start(t, nil, append([]string{"--"}, strings.Fields(command)...)...)
+			server.connect(t)
+			server.becomesHealthy(t)
+			if log := docker(t, "logs", server.id); !strings.Contains(log, logged) {
+				t.Errorf("no %q in the log:\n%s", logged, log)
+			}
+		})
+	}
+}

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"archive/tar"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// In the image a mounted configuration is used whatever the command, unless that names another.
+func TestImageConfiguration(t *testing.T) {
+	const own = "authorization { token: t }"
+	for _, c := range []struct {
+		name, first, second, args, env string
+		want                           flagValues // nil for an error
+	}{
+		{"nothing mounted", imageDefaults, imageDefaults, "", "", flagValues{"http_port": "8222"}},
+		{"nothing mounted, flags", imageDefaults, imageDefaults, "nats-server -js", "", flagValues{"jetstream": "true"}},
+		{"nothing mounted, default named", imageDefaults, imageDefaults, "-c first", "", flagValues{"config": "first"}},
+		{"first", own, imageDefaults, "", "", flagValues{"config": "first"}},
+		{"second", imageDefaults, own, "/nats-server", "", flagValues{"config": "second"}},
+		{"flags", imageDefaults, own, "-js", "", flagValues{"config": "second", "jetstream": "true"}},
+		{"default named", imageDefaults, own, "-c first", "", flagValues{"config": "second"}},
+		{"another named", own, own, "-c other", "", flagValues{"config": "other"}},
+		{"environment", own, own, "", "other", flagValues{"config": "other", "http_port": "8222"}},
+		{"both alike", own, own, "", "", flagValues{"config": "first"}},
+		{"both", own, "port: 1", "", "", nil},
+		{"both, one named", own, "port: 1", "-c second", "", flagValues{"config": "second"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			for file, text := range map[string]string{"first": c.first, "second": c.second} {
+				if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			files := strings.Join([]string{"first", "missing", "second"}, string(os.PathListSeparator))
+			p := newTestProgram(map[string]string{imageFilesVariable: files, "MIDGE_CONFIG": c.env})
+			values, words, err := serverArgs(p.imageArgs(strings.Fields(c.args)))
+			if err != nil || len(words) > 0 {
+				t.Fatal(words, err)
+			}
+			if err := p.completeFlags(values); (err != nil) != (c.want == nil) || err == nil && !maps.Equal(values, c.want) {
+				t.Errorf("%v, %v; want %v", values, err, c.want)
+			}
+		})
+	}
+}
+
+// The image's own files are those that the program knows as not mounted.
+func TestImageDefaults(t *testing.T) {
+	f, err := os.Open("../../deploy/image/root.tar")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var found []string
+	archive := tar.NewReader(f)
+	for h, err := archive.Next(); err == nil; h, err = archive.Next() {
+		if text, _ := io.ReadAll(archive); string(text) == imageDefaults {
+			found = append(found, h.Name)
+		}
+	}
+	if want := []string{"nats-server.conf", "etc/nats/nats-server.conf"}; !slices.Equal(found, want) {
+		t.Errorf("the defaults are in %q, want %q", found, want)
+	}
+}
