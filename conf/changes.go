@@ -93,6 +93,8 @@ func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(old.ConnectErrorReports != next.ConnectErrorReports, "connect_error_reports", next.ConnectErrorReports)
 	c.addIf(old.ReconnectErrorReports != next.ReconnectErrorReports, "reconnect_error_reports", next.ReconnectErrorReports)
 	c.addIf(differ(old.OTLP, next.OTLP), "otlp") // no values: headers are secret
+	c.addIf(old.ProxyProtocol != next.ProxyProtocol || !slices.Equal(old.ProxyProtocolTrusted, next.ProxyProtocolTrusted), "proxy_protocol", next.ProxyProtocol)
+	c.addIf(old.DefaultSentinel != next.DefaultSentinel, "default_sentinel")
 	c.addIf(differ(old.Tags, next.Tags), "tags")
 	c.addIf(differ(old.Metadata, next.Metadata), "metadata")
 }

@@ -54,7 +54,10 @@ func (o *Options) ineffective() *findings {
 	return f
 }
 
-const needsUser = `it needs a "user" beside it`
+const (
+	needsUser = `it needs a "user" beside it`
+	eachUser  = "it applies to a single user or token only; set it for each user, or in the users' JWTs"
+)
 
 // clientUsers judges the authorization block.
 func (f *findings) clientUsers(o *Options) {
@@ -64,8 +67,19 @@ func (f *findings) clientUsers(o *Options) {
 	f.refuse(o.Password != "" && o.Username == "", "authorization.password", needsUser)
 	f.refuse(o.DefaultPermissions != nil && !inBlock && (fromFile || !listed), "authorization.default_permissions",
 		`it applies to the "users" of the same block only; list the users there, or set it in each account`)
-	f.refuse(o.ProxyRequired && o.Username == "" && o.Authorization == "" && !listed, "authorization.proxy_required",
-		"it needs a user or a token; with operators, set it in the users' JWTs")
+	f.refuse(o.ProxyRequired && (o.Username == "" && o.Authorization == "" || listed || o.AuthCallout != nil || o.hasOperators()),
+		"authorization.proxy_required", eachUser)
+	for _, a := range o.Accounts {
+		if o.AuthCallout == nil || a.DefaultPermissions == nil {
+			continue
+		}
+		hasUser := slices.ContainsFunc(o.Users, func(u *User) bool { return sameAccount(u.Account, a) }) ||
+			slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return sameAccount(u.Account, a) })
+		if !hasUser {
+			f.refused = append(f.refused, Problem{Pos: a.Pos, Text: fmt.Sprintf(`"default_permissions" of account %q would be ignored: `+
+				"the users of auth_callout have the permissions in their JWTs; let the service set them", a.Name)})
+		}
+	}
 	f.warn(o.Username != "" && (len(o.Users) > 0 || o.Authorization != ""), "authorization.user", "a list of users or a token takes its place")
 	f.warn(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
 }
@@ -99,7 +113,7 @@ func (f *findings) otherUsers(o *Options) {
 	}
 	single := l.Username != "" || l.Nkey != ""
 	f.refuse(l.Password != "" && l.Username == "", "leafnodes.authorization.password", needsUser)
-	f.refuse(l.ProxyRequired && !single && len(l.Users) == 0, "leafnodes.authorization.proxy_required", needsUser)
+	f.refuse(l.ProxyRequired && !single, "leafnodes.authorization.proxy_required", eachUser)
 	f.refuse(slices.ContainsFunc(l.Users, func(u *User) bool { return u.Permissions != nil }), "LeafNode.Users.Permissions",
 		"put the user into Users, where its permissions apply to leafnodes too")
 	f.warn(l.Account != "" && !single && len(l.Users) > 0, "leafnodes.authorization.account", `each entry of "users" names its own account`)

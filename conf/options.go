@@ -67,7 +67,7 @@ type Options struct {
 	Authorization      string   // token
 	AuthTimeout        float64  // seconds
 	AuthorizationBlock bool     // the file has one: clients need credentials
-	ProxyRequired      bool     // of all configured users and the token
+	ProxyRequired      bool     // of Username and Authorization
 	TrustedProxies     []string // public keys of proxies, which sign for their clients
 	Users              []*User
 	Nkeys              []*NkeyUser

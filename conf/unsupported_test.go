@@ -105,6 +105,9 @@ var verdicts = []struct {
 	{`accounts { A { users: [{ user: u }] } }, authorization { @default_permissions { publish: a } }`, isRefused},
 	{`authorization { users: [{ user: u }], @default_permissions { publish: a } }`, isSilent},
 	{`authorization { @proxy_required: true }`, isRefused},
+	{`authorization { users: [{ user: u }], @proxy_required: true }`, isRefused},
+	{`authorization { token: t, @proxy_required: true }`, isSilent},
+	{`authorization { auth_callout { issuer: ACCOUNT, auth_users: [u] } }, accounts { @A { default_permissions { publish: a } } }`, isRefused},
 	{`authorization { @proxy_required: false }`, isSilent},
 	{`leafnodes { port: -1, authorization { @proxy_required: true } }`, isRefused},
 	{`leafnodes { port: -1, authorization { users: [{ user: u }], @account: "$G" } }`, isWarned},
@@ -114,6 +117,7 @@ var verdicts = []struct {
 	{`authorization { users: [{ user: u }] }, websocket { port: -1, no_tls: true, authorization { @token: w } }`, isRefused},
 	{`websocket { port: -1, no_tls: true, authorization { user: w, @token: w } }`, isWarned},
 
+	{`proxy_protocol { @trusted: [] }`, isRefused},
 	{`@resolver: MEMORY`, isWarned},
 	{`@resolver_pinned_accounts: [ACCOUNT]`, isRefused},
 	{`trusted_keys: OPERATOR, authorization { @auth_callout { issuer: ACCOUNT, auth_users: [u] } }`, isRefused},

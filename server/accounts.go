@@ -109,7 +109,7 @@ func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 		}
 		r.Users[u.Username] = &auth.User{
 			Name: u.Username, Password: u.Password, Account: s.accountOf(u.Account), Permissions: p,
-			ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired || opts.ProxyRequired,
+			ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
 		}
 	}
 	for _, u := range opts.Nkeys {
@@ -118,8 +118,7 @@ func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 			return fmt.Errorf("nkey %q: %w", u.Nkey, err)
 		}
 		r.NKeys[u.Nkey] = &auth.User{
-			Name: u.Nkey, Account: s.accountOf(u.Account), Permissions: p, ConnectionTypes: u.AllowedConnectionTypes,
-			ProxyRequired: u.ProxyRequired || opts.ProxyRequired,
+			Name: u.Nkey, Account: s.accountOf(u.Account), Permissions: p, ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
 		}
 	}
 	if opts.Username != "" {

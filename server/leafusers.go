@@ -52,7 +52,7 @@ func (s *Server) leafRules(opts *Options, clients *auth.Rules) *auth.Rules {
 			}
 			own.Users[u.Username] = &auth.User{
 				Name: u.Username, Password: u.Password, Account: account(name),
-				ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired || l.ProxyRequired,
+				ConnectionTypes: u.AllowedConnectionTypes, ProxyRequired: u.ProxyRequired,
 			}
 		}
 	case clients.Required() || hasOperators(opts):

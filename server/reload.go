@@ -98,6 +98,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	export()
 	s.applyLinks(links)
 	s.closeStaleConnections(old, next)
+	s.logUnused(next)
 	for _, line := range changes.Lines {
 		s.log.Noticef("%s", line)
 	}

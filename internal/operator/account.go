@@ -64,6 +64,9 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	return c, nil
 }
 
+// errDataLimit is the warning about a limit that the reference does not enforce either.
+var errDataLimit = errors.New(`the limit "data" is not enforced: limit "payload", "conn" and JetStream storage instead`)
+
 // errMismatch is the answer to a token under another account's subject.
 var errMismatch = errors.New("subject does not match jwt content")
 
@@ -109,6 +112,9 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 		}
 		return err != nil
 	})
+	if c.Limits.Data > 0 {
+		problems = append(problems, errDataLimit)
+	}
 	var err error
 	if a.mappings, err = subject.NewMappings(list, m.cluster()); err != nil {
 		problems = append(problems, err)

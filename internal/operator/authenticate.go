@@ -36,7 +36,7 @@ func (m *Manager) SetDelegate(d Delegate) { m.delegate = d }
 func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	token := req.JWT
 	if token == "" {
-		token = m.Sentinel
+		token = *m.sentinel.Load()
 	}
 	if token == "" {
 		return nil, errors.New("no JWT")
@@ -73,6 +73,9 @@ func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error
 	a, err := m.loadAccount(id)
 	if err != nil {
 		return nil, nil, fmt.Errorf("account JWT lookup error: %w", err)
+	}
+	if u.Claims.Issuer == a.id && m.Trust.strict[a.claims.Issuer] {
+		return nil, nil, errSigningKey
 	}
 	u.by = a
 	g, err := a.admit(c, u, time.Now())

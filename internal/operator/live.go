@@ -266,3 +266,22 @@ func (m *Manager) isAffected(id string) bool {
 	}
 	return false
 }
+
+// SetSentinel replaces the token of clients that bring none, and closes those that were
+// admitted with the previous one.
+func (m *Manager) SetSentinel(token string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	old := *m.sentinel.Swap(&token)
+	if old == token || old == "" {
+		return
+	}
+	for _, a := range m.accounts {
+		for _, c := range connsByToken(a.core) {
+			said := c.Connect()
+			if u, ok := c.Grant().Source.(*User); ok && u.Token == old && (said == nil || said.JWT == "") {
+				c.Fail(protocol.ErrAuthorization)
+			}
+		}
+	}
+}

@@ -48,6 +48,7 @@ type Manager struct {
 	cancel   context.CancelFunc
 	delegate Delegate // nil without
 	pinned   atomic.Pointer[[]string]
+	sentinel atomic.Pointer[string]
 
 	mu       sync.Mutex // guards the fields below, and what accounts are in core
 	accounts map[string]*account
@@ -64,6 +65,7 @@ func New(c Config) *Manager {
 	}
 	m := &Manager{Config: c, accounts: make(map[string]*account)}
 	m.pinned.Store(&c.Pinned)
+	m.sentinel.Store(&c.Sentinel)
 	m.context, m.cancel = context.WithCancel(context.Background())
 	return m
 }

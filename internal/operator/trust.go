@@ -25,7 +25,7 @@ type Trust struct {
 	ServerURL string
 
 	keys   map[string]bool // public keys that may sign accounts
-	strict map[string]bool // identities of operators that sign only by signing keys
+	strict map[string]bool // all keys of operators that allow signing keys only
 }
 
 // The refusals of an issuer. [accounts.md 10]
@@ -105,6 +105,7 @@ func (t *Trust) addOperator(c *jwt.OperatorClaims, version string) error {
 	}
 	for _, k := range c.SigningKeys {
 		t.keys[k] = true
+		t.strict[k] = t.strict[k] || c.StrictSigningKeyUsage
 	}
 	return nil
 }
