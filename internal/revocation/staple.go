@@ -20,7 +20,7 @@ const (
 	minRenewal = 250 * time.Millisecond
 	maxRenewal = time.Hour
 	// The delay after a failed renewal doubles from minRenewal up to maxRetry.
-	maxRetry = time.Minute
+	maxRetry = 30 * time.Second
 )
 
 // stapleWindow applies to the staples of this server and of others.
@@ -37,9 +37,9 @@ type staple struct {
 
 	// Guarded by mu.
 	mu       sync.Mutex
-	response *response // good or revoked; nil before the first
-	due      time.Time // of the next renewal
-	retry    time.Duration
+	response *response     // good or revoked; nil before the first
+	due      time.Time     // of the next renewal
+	retry    time.Duration // the delay after the last renewal if that failed, else 0
 }
 
 // latest returns the last response, nil if there was none.
@@ -74,17 +74,18 @@ func (s *staple) update(r *response) time.Duration {
 	if r != nil {
 		s.response = r
 	}
-	if r.fresh(stapleWindow) {
-		s.retry = 0
-	} else {
-		s.retry = min(max(2*s.retry, minRenewal), maxRetry)
-		wait = s.retry
+	failed := !r.fresh(stapleWindow)
+	if failed {
+		wait = min(2*s.retry, maxRetry)
 	}
 	if s.response.fresh(stapleWindow) {
 		wait = min(wait, time.Until(s.response.expires(stapleWindow))/2)
 	}
 	wait = max(wait, minRenewal)
-	s.due = time.Now().Add(wait)
+	s.due, s.retry = time.Now().Add(wait), 0
+	if failed {
+		s.retry = wait
+	}
 	return wait
 }
 

@@ -1,0 +1,76 @@
+package revocation
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"math/big"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+)
+
+// Nothing but what the issuer has signed is accepted: here, a revocation.
+func FuzzVerify(f *testing.F) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		f.Fatal(err)
+	}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		f.Fatal(err)
+	}
+	issuer, err := x509.ParseCertificate(der)
+	if err != nil {
+		f.Fatal(err)
+	}
+	c := issued{&x509.Certificate{SerialNumber: big.NewInt(2)}, issuer}
+	for _, enclosed := range []*x509.Certificate{nil, issuer} {
+		seed, err := ocsp.CreateResponse(issuer, issuer, ocsp.Response{Status: ocsp.Revoked, SerialNumber: big.NewInt(2), Certificate: enclosed}, key)
+		if r, verifyErr := c.verify(seed); err != nil || !r.revoked() {
+			f.Fatal(err, verifyErr)
+		}
+		f.Add(seed)
+	}
+	f.Add(ocsp.TryLaterErrorResponse)
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		if r, err := c.verify(raw); err == nil && !r.revoked() {
+			t.Errorf("accepted %+v", r)
+		}
+	})
+}
+
+// Renewals and their retries come before a staple expires, and stay apart afterwards. [V-11]
+func TestRenewalSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(staple)
+		valid := func(d time.Duration) *response {
+			return &response{raw: []byte("der"), thisUpdate: time.Now(), nextUpdate: time.Now().Add(d)}
+		}
+		if wait := s.update(valid(7 * 24 * time.Hour)); wait != maxRenewal {
+			t.Errorf("a week's staple is renewed after %v", wait)
+		}
+		wait := s.update(valid(10 * time.Minute))
+		if wait != 5*time.Minute {
+			t.Errorf("a staple of ten minutes is renewed after %v", wait)
+		}
+		failures := 0
+		for <-time.After(wait); s.der() != nil; <-time.After(wait) {
+			wait = s.update(nil)
+			failures++
+		}
+		if wait = s.update(nil); failures < 10 || failures > 30 || wait > time.Second {
+			t.Errorf("%d attempts before it expired, the next after %v", failures, wait)
+		}
+		for range 10 {
+			wait = s.update(nil)
+		}
+		if wait != maxRetry {
+			t.Errorf("a long outage has an attempt each %v", wait)
+		}
+	})
+}
