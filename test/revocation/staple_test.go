@@ -1,0 +1,183 @@
+package revocation_test
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// stapleOf returns the staple that a listener presents for a certificate, nil for none.
+func stapleOf(t *testing.T, addr string, infoFirst bool, c *certificate) *ocsp.Response {
+	t.Helper()
+	tc := handshake(t, addr, infoFirst, c.authority.observer.client())
+	defer func() { _ = tc.Close() }()
+	if s := tc.ConnectionState(); !s.HandshakeComplete || !s.PeerCertificates[0].Equal(c.cert) {
+		t.Fatalf("%s does not present %s", addr, c.cert.Subject)
+	}
+	if len(tc.OCSPResponse()) == 0 {
+		return nil
+	}
+	return must(ocsp.ParseResponseForCert(tc.OCSPResponse(), c.cert, c.parent.cert))
+}
+
+// Every listener staples, also after reloads with other certificates and modes. [V-11]
+func TestEveryListenerStaples(t *testing.T) {
+	t.Parallel()
+	a := newAuthority(t)
+	config := func(c *certificate) string {
+		text := "https: \"127.0.0.1:-1\"\naccounts { SYS {} }\nsystem_account: SYS\n" + c.block("verify: true")
+		for _, block := range []string{"websocket {", "leafnodes {", "cluster { name: A,", "gateway { name: A,"} {
+			text += block + " listen: \"127.0.0.1:-1\"\n" + c.block("") + "}\n"
+		}
+		return text
+	}
+	first, second := a.issue("first"), a.issue("middle", isCA).issue("second")
+	p := run(t, always+config(first))
+	ports, host := p.PortsInfo(timeout), func(urls []string) string { return must(url.Parse(urls[0])).Host }
+	expect := func(c *certificate, want bool) {
+		t.Helper()
+		for addr, infoFirst := range map[string]bool{
+			host(ports.Nats): true, host(ports.LeafNodes): true, host(ports.WebSocket): false, host(ports.Monitoring): false,
+			host(ports.Cluster): false, p.GatewayAddr().String(): false,
+		} {
+			if got := stapleOf(t, addr, infoFirst, c) != nil; got != want {
+				t.Errorf("%s of %+v staples %s: %v", addr, ports, c.cert.Subject, got)
+			}
+		}
+	}
+	expect(first, true)
+	must(0, p.reload(t, always+config(second)))
+	expect(second, true)
+	for _, bad := range []answer{revoked, unknown, down} {
+		if p.reload(t, always+config(a.issue("bad").set(bad))) == nil {
+			t.Error("a certificate without a good status was reloaded")
+		}
+	}
+	second.set(down)
+	must(0, p.reload(t, always+config(second)+"max_payload: 1000")) // needs no responder
+	expect(second, true)
+	must(0, p.reload(t, config(first)))
+	expect(first, false)
+	must(0, p.reload(t, always+config(first)))
+	expect(first, true)
+	if one, two := first.requests.Load(), second.requests.Load(); one != 2 || two != 1 {
+		t.Errorf("%d and %d requests, want 2 and 1", one, two)
+	}
+}
+
+// Which certificates get a staple. [V-10]
+func TestModes(t *testing.T) {
+	t.Parallel()
+	a := newAuthority(t)
+	plain, demanding := a.issue("plain"), a.issue("demanding", mustStaple)
+	for option, want := range map[string][2]bool{
+		"": {false, true}, "ocsp: true": {false, true}, "ocsp { mode: auto }": {false, true}, "ocsp { mode: must }": {false, true},
+		"ocsp { mode: always }": {true, true}, "ocsp { mode: never }": {}, "ocsp: false": {},
+	} {
+		for i, c := range []*certificate{plain, demanding} {
+			if got := stapleOf(t, run(t, option+"\n"+c.block("")).Addr().String(), true, c) != nil; got != want[i] {
+				t.Errorf("%q staples %s: %v", option, c.cert.Subject, got)
+			}
+		}
+	}
+	bare := a.issue("bare", noResponder)
+	for _, option := range []string{fmt.Sprintf("url: %q", a.url), fmt.Sprintf("urls: [%q, %q]", a.url+"/wrong", a.url)} {
+		if stapleOf(t, run(t, "ocsp { mode: always, "+option+" }\n"+bare.block("")).Addr().String(), true, bare) == nil {
+			t.Errorf("no staple with %s", option)
+		}
+	}
+}
+
+// The command staples in both versions of TLS.
+func TestCommandStaples(t *testing.T) {
+	t.Parallel()
+	own := newAuthority(t).issue("server")
+	srv := harness.StartBinary(t, always+own.block(""))
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		cfg := own.client()
+		cfg.MaxVersion = version
+		if tc := handshake(t, srv.Addr(), true, cfg); len(tc.OCSPResponse()) == 0 || !served(tc) {
+			t.Errorf("%s: not served with a staple", tls.VersionName(version))
+		}
+	}
+}
+
+// shortLived makes a server renew within seconds.
+var shortLived = says(validFor(0, 4*time.Second))
+
+// A staple is renewed before it expires, withheld once it has, and back with the responder.
+func TestRenewal(t *testing.T) {
+	t.Parallel()
+	own := newAuthority(t).issue("server").set(shortLived)
+	p := run(t, always+own.block(""))
+	harness.Until(t, "a renewal", func() bool { return own.requests.Load() > 1 })
+	own.set(down)
+	harness.Until(t, "no staple", func() bool {
+		before := own.requests.Load()
+		harness.Until(t, "a retry", func() bool { return own.requests.Load() > before })
+		return stapleOf(t, p.Addr().String(), true, own) == nil
+	})
+	own.set(good)
+	harness.Until(t, "a new staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
+}
+
+// With always and must a revocation ends the command with status 1, and shuts an embedded
+// server down. With auto the server goes on and presents it. [V-11]
+func TestOwnCertificateIsRevoked(t *testing.T) {
+	t.Parallel()
+	own := newAuthority(t).issue("server", mustStaple).set(shortLived)
+	command, auto := harness.StartBinary(t, always+own.block("")), run(t, own.block(""))
+	embedded := must(embed(t, "ocsp { mode: must }\n"+own.block("")))
+	embedded.ConfigureLogger()
+	embedded.Start()
+	own.set(revoked)
+
+	harness.Receive(t, "the command ends", command.Done())
+	expectLog(t, command, "[CN=server]: revoked")
+	expectLog(t, command, "exit status 1")
+	harness.Until(t, "the embedded server stops", func() bool { return !embedded.Running() })
+	if embedded.WaitForShutdown(); !errors.Is(embedded.ShutdownError(), server.ErrCertificateRevoked) {
+		t.Errorf("ShutdownError: %v", embedded.ShutdownError())
+	}
+	harness.Until(t, "the revocation is stapled", func() bool {
+		r := stapleOf(t, auto.Addr().String(), true, own)
+		return r != nil && r.Status == ocsp.Revoked
+	})
+	if err := auto.reload(t, always+own.block("")); !errors.Is(err, server.ErrCertificateRevoked) || !auto.Running() {
+		t.Errorf("reload to always: %v, running: %v", err, auto.Running())
+	}
+
+	again := must(embed(t, always+own.block("")))
+	again.ConfigureLogger()
+	if again.Start(); !errors.Is(again.StartError(), server.ErrCertificateRevoked) || again.Running() {
+		t.Errorf("StartError: %v, running: %v", again.StartError(), again.Running())
+	}
+}
+
+// Without a responder a server starts only with a saved staple, or if nobody asked for one.
+func TestStartWithoutResponder(t *testing.T) {
+	t.Parallel()
+	own := newAuthority(t).issue("server", mustStaple)
+	stored := fmt.Sprintf("store_dir: %q\n", t.TempDir()) + always + own.block("")
+	run(t, stored).Shutdown()
+	own.set(down)
+	if stapleOf(t, run(t, stored).Addr().String(), true, own) == nil {
+		t.Error("the saved staple is not presented")
+	}
+	p := must(embed(t, always+own.block("")))
+	if p.Start(); p.StartError() == nil || !strings.Contains(p.StartError().Error(), "bad OCSP status update for certificate [CN=server]") {
+		t.Errorf("StartError: %v", p.StartError())
+	}
+	p = run(t, own.block(""))
+	own.set(good)
+	harness.Until(t, "a late staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
+}
