@@ -442,7 +442,11 @@ func checkPriority(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 // CheckWorkQueue checks a new consumer of a work queue beside the others, of
 // each of which one may have a message. [J-27] [jetstream-consumers.md 3]
 func (c *ConsumerConfig) CheckWorkQueue(others []*ConsumerConfig) *Error {
-	if c.AckPolicy != AckExplicit && !(c.Direct && c.AckPolicy == AckNone) {
+	other := AckFlowControl // a consumer that a user makes for a mirror or source [J-106]
+	if c.Direct {
+		other = AckNone
+	}
+	if c.AckPolicy != AckExplicit && c.AckPolicy != other {
 		return ErrConsumerWQRequiresExplicitAck
 	}
 	if c.DeliverPolicy != DeliverAll && !c.Direct { // a copy goes on where it was, as older servers ask for it
