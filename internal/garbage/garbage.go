@@ -2,34 +2,58 @@
 package garbage
 
 import (
-	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 )
 
-// Collector gives back what a burst has taken some seconds after it. The runtime collects
-// when as much again was allocated, or after two minutes: so long a quiet server would keep
-// what a mirror has needed to catch up.
+// Collector returns the memory of a burst to the operating system a few seconds after it. The runtime
+// collects when as much again was allocated, or after two minutes, and then releases pages slowly: so
+// long a quiet server would keep what a mirror has needed to catch up.
 type Collector struct {
-	samples [3]metrics.Sample
-	cycles  uint64 // of the collector, at the last look
-	looks   int    // since there was one
+	samples   [4]metrics.Sample
+	allocated uint64 // bytes since the process began, at the last look
+	settled   uint64 // the least that the heap has held since the last release, in bytes
+	releases  int    // that are still due for the last burst
 }
 
 const (
-	muchGarbage = 32 << 20
-	quietLooks  = 5
+	// minGrowth is how much the heap must have grown, in bytes. A large heap must also have grown by a
+	// quarter, since collecting it takes longer.
+	minGrowth = 32 << 20
+	// quietBytes may be allocated between two looks at a quiet process.
+	quietBytes = 2 << 20
+	// releasesPerBurst is more than one because pools, caches and streams each drop their buffers only
+	// after they have been idle for a round.
+	releasesPerBurst = 4
 )
 
 // Collect is called every second or so.
 func (g *Collector) Collect() {
-	g.samples[0].Name, g.samples[1].Name, g.samples[2].Name = "/gc/cycles/total:gc-cycles", "/memory/classes/heap/objects:bytes", "/gc/heap/live:bytes"
-	metrics.Read(g.samples[:])
-	cycles, used, live := g.samples[0].Value.Uint64(), g.samples[1].Value.Uint64(), g.samples[2].Value.Uint64()
-	if cycles != g.cycles {
-		g.cycles, g.looks = cycles, 0
-		return
+	if g.isDue(g.readHeap()) {
+		debug.FreeOSMemory()
+		_, g.settled = g.readHeap()
 	}
-	if g.looks++; g.looks >= quietLooks && used > live+muchGarbage {
-		runtime.GC()
+}
+
+// readHeap returns how many bytes were ever allocated, and how many the heap holds now.
+func (g *Collector) readHeap() (allocated, held uint64) {
+	s := &g.samples
+	s[0].Name, s[1].Name = "/gc/heap/allocs:bytes", "/memory/classes/heap/objects:bytes"
+	s[2].Name, s[3].Name = "/memory/classes/heap/unused:bytes", "/memory/classes/heap/free:bytes"
+	metrics.Read(s[:])
+	return s[0].Value.Uint64(), s[1].Value.Uint64() + s[2].Value.Uint64() + s[3].Value.Uint64()
+}
+
+// isDue records one look at the heap, and reports whether to release memory now.
+func (g *Collector) isDue(allocated, held uint64) bool {
+	busy := allocated-g.allocated > quietBytes
+	g.allocated, g.settled = allocated, min(g.settled, held)
+	if held > g.settled+max(minGrowth, g.settled/4) {
+		g.releases = releasesPerBurst
 	}
+	if busy || g.releases == 0 {
+		return false
+	}
+	g.releases--
+	return true
 }

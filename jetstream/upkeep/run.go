@@ -28,9 +28,9 @@ func Run(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick in
 		case <-stop:
 			return
 		case <-ticks.C:
-			waste.Collect()
 			tick++
 			maintain(tick)
+			waste.Collect() // after the streams have dropped their buffers
 		case <-syncs.C:
 			sync()
 		}

@@ -1,0 +1,31 @@
+//go:build linux && !race
+
+package jetstream_test
+
+import (
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// What a mirror needs to catch up goes back to the operating system, long before the runtime would
+// return it.
+func TestMirrorReturnsItsMemory(t *testing.T) {
+	srv := harness.StartBinary(t, "http: \"127.0.0.1:-1\"\n"+withStreams(t))
+	ctx, js := open(t, srv)
+	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "LOG", Subjects: []string{"log"}}))
+	idle := harness.Memory(t, srv)
+	const total, batch = 200_000, 4000
+	line := make([]byte, 200)
+	for range total / batch {
+		for range batch - 1 {
+			check(t, js.Conn().Publish("log", line))
+		}
+		must[*jetstream.PubAck](t)(js.Publish(ctx, "log", line))
+	}
+	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "LOG"}}))
+	harness.Within(t, 3*patience, "the mirror has caught up", func() bool { return messages(ctx, t, js, "MIRROR") == total })
+	harness.Within(t, patience, "the memory is returned", func() bool { return harness.Memory(t, srv) < idle+48<<20 })
+}
