@@ -1,0 +1,169 @@
+package hostile_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// streamAccounts are two accounts with streams and the system account. Passwords equal user names.
+const streamAccounts = `
+	accounts { A { jetstream: enabled, users: [{user: a, password: a}] }, B { jetstream: enabled }, SYS { users: [{user: sys, password: sys}] } }
+	system_account: SYS
+`
+
+// startStreamServers starts a server with JetStream, or a cluster, and waits until it serves.
+func startStreamServers(t *testing.T, size int) (servers []harness.Server) {
+	t.Helper()
+	var routes []string
+	for i := range size {
+		shared, cluster := "", ""
+		if size > 1 {
+			shared = fmt.Sprintf(", cluster_size: %d", size)
+			cluster = fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, strings.Join(routes, ","))
+		}
+		srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: N%d\njetstream { store_dir: %q, sync_interval: 1m, max_file: 1GB, max_mem: 256MB%s }\n%s\n%s",
+			i, t.TempDir(), shared, cluster, streamAccounts))
+		servers, routes = append(servers, srv), append(routes, fmt.Sprintf("%q", "nats-route://"+srv.ClusterAddr()))
+	}
+	for _, srv := range servers {
+		harness.Until(t, "healthy servers", func() bool {
+			code, _ := harness.Get(t, srv, "/healthz")
+			return code == http.StatusOK && len(linkIDs(t, srv)) >= 4*(size-1) // a pool of three, and the system account's
+		})
+	}
+	a := newAsker(t, servers[0], "a")
+	a.must("$JS.API.STREAM.CREATE.READY", object{"name": "READY", "num_replicas": size})
+	return servers
+}
+
+// linkIDs returns the ids of a server's routes, gateways and leafnodes. One that reconnects gets another.
+func linkIDs(t *testing.T, srv harness.Server) (ids []int) {
+	t.Helper()
+	type gateway struct{ Connection struct{ CID int } }
+	var page struct {
+		Routes   []struct{ RID int }
+		Leafs    []struct{ ID int }
+		Outbound map[string]gateway   `json:"outbound_gateways"`
+		Inbound  map[string][]gateway `json:"inbound_gateways"`
+	}
+	for _, path := range []string{"/routez", "/leafz", "/gatewayz"} {
+		harness.GetJSON(t, srv, path, &page)
+	}
+	for _, r := range page.Routes {
+		ids = append(ids, r.RID)
+	}
+	for _, l := range page.Leafs {
+		ids = append(ids, l.ID)
+	}
+	for name, g := range page.Outbound {
+		for _, g := range append(page.Inbound[name], g) {
+			ids = append(ids, g.Connection.CID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// asker sends requests with replies in one inbox, so that the API serves them in order. It discards
+// all that nobody waits for.
+type asker struct {
+	t       *testing.T
+	nc      *nats.Conn
+	inbox   string
+	answers chan *nats.Msg
+	last    int
+	about   string // what is being tried, for failures
+}
+
+func newAsker(t *testing.T, srv harness.Server, user string) *asker {
+	t.Helper()
+	a := &asker{t: t, nc: harness.Connect(t, srv, nats.UserInfo(user, user)), inbox: nats.NewInbox() + ".", answers: make(chan *nats.Msg, 1024)}
+	_, err := a.nc.Subscribe(a.inbox+"*", func(m *nats.Msg) {
+		if strings.HasPrefix(m.Subject, a.inbox+"ask") {
+			select {
+			case a.answers <- m:
+			default:
+			}
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+// send sends a request whose answers are discarded.
+func (a *asker) send(subject string, body any) {
+	a.t.Helper()
+	if err := a.nc.PublishRequest(subject, a.inbox+"sink", asJSON(body)); err != nil {
+		a.t.Fatalf("%s, after %s: %v", subject, a.about, err)
+	}
+}
+
+// try returns the error in the answer to a request, "" for none.
+func (a *asker) try(subject string, body any, timeout time.Duration) (failure string, answered bool) {
+	a.t.Helper()
+	a.last++
+	reply := fmt.Sprint(a.inbox, "ask", a.last)
+	if err := a.nc.PublishRequest(subject, reply, asJSON(body)); err != nil {
+		a.t.Fatalf("%s, after %s: %v", subject, a.about, err)
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+			return "", false
+		case m := <-a.answers:
+			if m.Subject != reply {
+				continue
+			}
+			var r api.Response
+			if json.Unmarshal(m.Data, &r) == nil && r.Error != nil {
+				return r.Error.Description, true
+			}
+			return m.Header.Get("Status"), true
+		}
+	}
+}
+
+// ask is like try for a request that must be answered.
+func (a *asker) ask(subject string, body any) (failure string) {
+	a.t.Helper()
+	failure, answered := a.try(subject, body, linkPatience)
+	if !answered {
+		a.t.Fatalf("%s is not answered, after %s", subject, a.about)
+	}
+	if strings.Contains(failure, "internal error") {
+		a.t.Fatalf("%s: %s, after %s", subject, failure, a.about)
+	}
+	return failure
+}
+
+// await repeats a request until it is answered: one may be lost while a leader changes.
+func (a *asker) await(subject string, body any) {
+	a.t.Helper()
+	harness.Until(a.t, "an answer to "+subject+", after "+a.about, func() bool {
+		_, answered := a.try(subject, body, 2*time.Second)
+		return answered
+	})
+}
+
+// must repeats a request until it succeeds.
+func (a *asker) must(subject string, body any) {
+	a.t.Helper()
+	harness.Until(a.t, "the success of "+subject+", after "+a.about, func() bool {
+		failure, answered := a.try(subject, body, 5*time.Second)
+		return answered && failure == ""
+	})
+}
