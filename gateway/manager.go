@@ -235,5 +235,6 @@ func (m *Manager) info() []byte {
 		CanStaple: m.settings().TLS != nil,
 	}
 	i.Host, i.Port = m.address()
+	i.MaxControlLine = protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	return i.Marshal()
 }

@@ -88,7 +88,7 @@ func (rs *restore) run() {
 	p := rs.engine.broker.NewPublisher(core.KindJetStream)
 	rs.receiver.Publisher = p
 	a := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
-	err := rs.build(&a.StreamInfo)
+	err := rs.guard(func() error { return rs.build(&a.StreamInfo) })
 	rs.tenant.uploads.Add(-1)
 	rs.receiver.Close(err != nil)
 	if err != nil {
@@ -103,6 +103,14 @@ func (rs *restore) run() {
 		return &advisory.SnapshotEvent{Event: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
 	})
 	p.EndBatch()
+}
+
+// guard runs a part of the restore, and returns a panic in it as an error.
+func (rs *restore) guard(part func() error) (err error) {
+	if failed := rs.receiver.Publisher.Guard("the restore of", rs.config.Name, func() { err = part() }); failed != nil {
+		return failed
+	}
+	return err
 }
 
 // build creates the stream and fills in info, or leaves nothing behind. The client sets the pace,
@@ -130,7 +138,7 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	}
 	limits := &restoreLimits{tenant: t, stream: s}
 	defer limits.release()
-	if err = takeover.Restore(s, rs.receiver, limits); err == nil {
+	if err = rs.guard(func() error { return takeover.Restore(s, rs.receiver, limits) }); err == nil {
 		err = limits.admitTotal()
 	}
 	if err != nil {

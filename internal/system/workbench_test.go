@@ -47,6 +47,7 @@ type bench struct {
 	asker   *core.Publisher // for requests of nobody in particular
 	reload  error
 	reloads int
+	panics  atomic.Bool   // in Reload
 	lame    atomic.Uint64 // the client that was last asked to go elsewhere
 	claim   atomic.Pointer[api.Claim]
 	met     chan met
@@ -54,7 +55,9 @@ type bench struct {
 
 // Reload returns the server's.
 func (b *bench) Reload() error {
-	b.reloads++
+	if b.reloads++; b.panics.Load() {
+		panic("planted")
+	}
 	return b.reload
 }
 

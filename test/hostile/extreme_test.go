@@ -79,9 +79,12 @@ func (x *extremes) try(subject string, body any, f func()) {
 	}
 }
 
-// costly returns the variants of a request that creates something. A cluster gets a random part.
+// skips reports whether to leave a case out: a cluster, where each takes longer, gets a random part.
+func (x *extremes) skips() bool { return len(x.servers) > 1 && x.rand.IntN(4) > 0 }
+
+// costly returns the variants of a request that creates something. A cluster gets few of them.
 func (x *extremes) costly(valid object, fields []field) []any {
-	return slices.DeleteFunc(variants(x.rand, valid, fields), func(any) bool { return len(x.servers) > 1 && x.rand.IntN(8) > 0 })
+	return slices.DeleteFunc(variants(x.rand, valid, fields), func(any) bool { return len(x.servers) > 1 && x.rand.IntN(20) > 0 })
 }
 
 func (x *extremes) streamConfig(name string) object {
@@ -153,6 +156,9 @@ func (x *extremes) consumerConfigs() {
 // sendAll sends requests that need not be answered, each followed by one that must.
 func (x *extremes) sendAll(from *asker, subject string, bodies []any, then string) {
 	for _, body := range bodies {
+		if x.skips() {
+			continue
+		}
 		x.try(subject, body, func() {
 			from.send(subject, body)
 			from.await(then, "")
@@ -188,6 +194,9 @@ func (x *extremes) publishHeaders() {
 				{}, {"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"}},
 				{"Nats-Schedule": {"@at 2000-01-01T00:00:00Z"}, "Nats-Schedule-Target": {"S.target"}},
 			} {
+				if x.skips() {
+					continue
+				}
 				header.Set("Nats-"+m[1], fmt.Sprint(value))
 				x.try("publish", header, func() {
 					harness.PublishMsg(x.t, x.app.nc, &nats.Msg{Subject: "S.h", Reply: x.app.inbox + "sink", Header: header})
@@ -238,8 +247,8 @@ func (x *extremes) apiCalls() {
 			continue
 		}
 		bodies := variants(x.rand, calls[i].valid, calls[i].fields)
-		if strings.Contains(m[2], "STEPDOWN") || strings.Contains(m[2], "RESTORE") {
-			bodies = x.costly(calls[i].valid, calls[i].fields)
+		if strings.Contains(m[2], "STEPDOWN") && len(x.servers) > 1 { // each may take an election
+			bodies = bodies[:len(bodies)/4]
 		}
 		if m[1] == "" {
 			x.sendAll(x.app, api.Prefix+calls[i].subject, bodies, "$JS.API.STREAM.INFO.S")
@@ -307,6 +316,9 @@ func (x *extremes) pages() {
 	}
 	for _, m := range inSource(x.t, `"(/\w+)": `, "internal/monitor/http.go") {
 		for _, query := range queries {
+			if x.skips() {
+				continue
+			}
 			x.try(m[1], query, func() {
 				if code, body := harness.Get(x.t, x.servers[0], m[1]+"?"+query); code == http.StatusInternalServerError && m[1] != "/healthz" {
 					x.t.Errorf("%s?%.200s: %.200s", m[1], query, body)

@@ -87,7 +87,12 @@ type asker struct {
 
 func newAsker(t *testing.T, srv harness.Server, user string) *asker {
 	t.Helper()
-	a := &asker{t: t, nc: harness.Connect(t, srv, nats.UserInfo(user, user)), inbox: nats.NewInbox() + ".", answers: make(chan *nats.Msg, 1024)}
+	return askerOf(t, harness.Connect(t, srv, nats.UserInfo(user, user)))
+}
+
+func askerOf(t *testing.T, nc *nats.Conn) *asker {
+	t.Helper()
+	a := &asker{t: t, nc: nc, inbox: nats.NewInbox() + ".", answers: make(chan *nats.Msg, 1024)}
 	_, err := a.nc.Subscribe(a.inbox+"*", func(m *nats.Msg) {
 		if strings.HasPrefix(m.Subject, a.inbox+"ask") {
 			select {

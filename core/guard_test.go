@@ -1,0 +1,34 @@
+package core_test
+
+import (
+	"testing"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/logtest"
+)
+
+// A handler that panics does not take the message, and its publisher goes on with all its frames.
+func TestPanicInHandler(t *testing.T) {
+	log := new(logtest.Log)
+	b := core.New(new(group.Group), log)
+	acc, p, heard := b.Account("A"), b.NewPublisher(core.KindSystem), 0
+	for subject, h := range map[string]core.MsgHandler{
+		"bad":  func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool { p.PushCopy(m); panic("planted") },
+		"good": func(*core.Publisher, *core.Subscription, *core.Msg) bool { heard++; return true },
+	} {
+		if _, err := acc.Handle(subject, "", h); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const rounds = 20 // more than there are frames
+	for range rounds {
+		if p.PublishInternal(acc, []byte("bad"), nil, nil, nil) {
+			t.Fatal("the message counts as delivered")
+		}
+		p.PublishInternal(acc, []byte("good"), nil, nil, nil)
+	}
+	if heard != rounds || !log.Has(`Panic in the handler of "bad": "planted"`) || !log.Has("guard_test.go") {
+		t.Errorf("%d of %d messages arrived; the log:\n%.2000s", heard, rounds, log)
+	}
+}

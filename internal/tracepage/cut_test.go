@@ -1,0 +1,16 @@
+package tracepage
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+func TestCutTraceSaysSo(t *testing.T) {
+	m := message("N1", "", 0, came(trace.Client), client("sub", ""))
+	m.OmittedEvents = 12
+	if page, _ := pageOf(t, report(t, m)); !strings.Contains(page, "N1 left out 12 events") {
+		t.Errorf("the page does not say what is left out:\n%s", page)
+	}
+}

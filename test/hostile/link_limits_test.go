@@ -1,0 +1,254 @@
+package hostile_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/trace"
+)
+
+// linked is two servers with a link, and a client on each. near is always midge.
+type linked struct {
+	near, far harness.Server
+	here      *nats.Conn
+	there     *nats.Conn
+	links     []int
+}
+
+var linkKinds = []string{"route", "gateway", "hub", "spoke"} // the last two say what near is
+
+// startLinked starts two servers, each with more configuration, and waits until messages pass.
+func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, farConf string) *linked {
+	t.Helper()
+	l, want := new(linked), 1
+	nearConf, farConf = "server_name: NEAR\n"+nearConf+"\n", "server_name: FAR\n"+farConf+"\n"
+	port := harness.FreePort(t)
+	listen := fmt.Sprintf(`leafnodes { listen: "127.0.0.1:%d" }`, port)
+	remote := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://127.0.0.1:%d"}] }`, port)
+	switch kind {
+	case "route":
+		l.near = harness.StartEmbedded(t, nearConf+`cluster { name: C, listen: "127.0.0.1:-1", pool_size: -1 }`)
+		l.far = startFar(t, farConf+fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", pool_size: -1, routes: ["nats-route://%s"] }`, l.near.ClusterAddr()))
+	case "gateway":
+		l.near = harness.StartEmbedded(t, nearConf+fmt.Sprintf(`gateway { name: N, listen: "127.0.0.1:%d" }`, port))
+		l.far = startFar(t, farConf+fmt.Sprintf(`gateway { name: F, listen: "127.0.0.1:-1", gateways: [{name: N, url: "nats://127.0.0.1:%d"}] }`, port))
+		want = 2
+	case "hub":
+		l.near = harness.StartEmbedded(t, nearConf+listen)
+		l.far = startFar(t, farConf+remote)
+	case "spoke":
+		l.far = startFar(t, farConf+listen)
+		l.near = harness.StartEmbedded(t, nearConf+remote)
+	}
+	l.here, l.there = harness.Connect(t, l.near), harness.Connect(t, l.far)
+	harness.Until(t, "the link", func() bool { l.links = linkIDs(t, l.near); return len(l.links) == want })
+	l.holds(t)
+	return l
+}
+
+// holds checks that messages pass both ways, behind all that was sent before, over the first link.
+func (l *linked) holds(t *testing.T) {
+	t.Helper()
+	harness.Reaches(t, l.here, l.there, nats.NewInbox())
+	harness.Reaches(t, l.there, l.here, nats.NewInbox())
+	if now := linkIDs(t, l.near); !slices.Equal(now, l.links) {
+		t.Fatalf("the links were %v, and are %v", l.links, now)
+	}
+}
+
+// dropped waits until a server has counted a drop for a reason.
+func dropped(t *testing.T, srv harness.Server, reason string) {
+	t.Helper()
+	harness.Until(t, "a drop for "+reason, func() bool {
+		_, page := harness.Get(t, srv, "/dropz")
+		return strings.Contains(string(page), `"`+reason+`"`)
+	})
+}
+
+// eachLink runs a scenario for kinds of links, to midge and to the current nats-server.
+func eachLink(t *testing.T, kinds []string, scenario func(t *testing.T, kind string, startFar harness.Starter)) {
+	t.Parallel()
+	peer := func(t testing.TB, config string) harness.Server {
+		return harness.StartPeer(t, harness.CurrentNATS, config)
+	}
+	for _, kind := range kinds {
+		t.Run(kind+" to midge", func(t *testing.T) { scenario(t, kind, harness.StartEmbedded) })
+		t.Run(kind+" to nats-server", func(t *testing.T) { scenario(t, kind, peer) })
+	}
+}
+
+// A client of a server with a large max_control_line names what the other server would refuse.
+func TestLongLinesAreLeftOut(t *testing.T) {
+	eachLink(t, linkKinds, func(t *testing.T, kind string, startFar harness.Starter) {
+		l, long := startLinked(t, kind, startFar, "max_control_line: 200000", ""), strings.Repeat("x", 70_000)
+		all := harness.Subscribe(t, l.there, "s.>")
+		l.holds(t)
+		w := harness.OpenWire(t, l.near)
+		w.Send(t, hello("long")+"SUB "+long+" 1|SUB a "+long+" 2|UNSUB 1|")
+		w.Send(t, strings.Repeat("PUB s."+long+" 1|x|", 3)+"PUB s.a "+long+" 1|x|PUB s.fits."+long[:60_000]+" 1|y|")
+		w.Alive(t)
+		harness.Expect(t, all, "s.fits."+long[:60_000], "y")
+		l.holds(t)
+		dropped(t, l.near, "link_limit")
+	})
+}
+
+// Servers of midge tell each other a larger limit, and use it.
+func TestLongLinesPassWhereBothAllowThem(t *testing.T) {
+	t.Parallel()
+	for _, kind := range linkKinds {
+		l, long := startLinked(t, kind, harness.StartEmbedded, "max_control_line: 200000", "max_control_line: 200000"), strings.Repeat("x", 70_000)
+		sub := harness.Subscribe(t, l.there, long)
+		l.holds(t)
+		harness.Publish(t, l.here, long, "hi")
+		harness.Expect(t, sub, long, "hi")
+	}
+}
+
+// The names of queue groups add up in one control line. Those that fit get the message.
+func TestManyQueueGroups(t *testing.T) {
+	eachLink(t, linkKinds, func(t *testing.T, kind string, startFar harness.Starter) {
+		l := startLinked(t, kind, startFar, "", "")
+		for i := range 20 {
+			harness.QueueSubscribe(t, l.there, "work", fmt.Sprint(strings.Repeat("q", 4000), i))
+		}
+		plain, short := harness.Subscribe(t, l.there, "work"), harness.QueueSubscribe(t, l.there, "work", "short")
+		l.holds(t)
+		harness.Publish(t, l.here, "work", "job")
+		harness.Expect(t, plain, "work", "job")
+		harness.Expect(t, short, "work", "job")
+		l.holds(t)
+		harness.Nothing(t, l.there, plain)
+		dropped(t, l.near, "link_limit")
+	})
+}
+
+// A message that the server enlarges is left out where a leafnode would refuse it, but passes other links.
+func TestEnlargedPayloads(t *testing.T) {
+	eachLink(t, linkKinds, func(t *testing.T, kind string, startFar harness.Starter) {
+		conf := "max_payload: 2000\n"
+		l := startLinked(t, kind, startFar, conf+fmt.Sprintf("jetstream { store_dir: %q, domain: near }", t.TempDir()), conf)
+		copies, traced := harness.Subscribe(t, l.there, "copy"), harness.Subscribe(t, l.there, "traced")
+		l.holds(t)
+		a := askerOf(t, l.here)
+		a.must("$JS.API.STREAM.CREATE.S", object{"name": "S", "allow_direct": true, "republish": object{"src": "S", "dest": "copy"}})
+		a.must("S", strings.Repeat("x", 2000))
+		if kind == "route" || kind == "gateway" {
+			harness.Expect(t, copies, "copy", strings.Repeat("x", 2000))
+		} else {
+			dropped(t, l.near, "link_limit")
+		}
+		if err := l.here.PublishRequest("$JS.API.DIRECT.GET.S", "copy", []byte(`{"seq":1}`)); err != nil {
+			t.Fatal(err)
+		}
+		a.must("$JS.API.DIRECT.GET.S", object{"seq": 1})
+
+		header := nats.Header{trace.DestHeader: {"t"}}
+		full := strings.Repeat("x", 2000-len("NATS/1.0\r\nNats-Trace-Dest: t\r\n\r\n"))
+		harness.PublishMsg(t, l.here, &nats.Msg{Subject: "traced", Header: header, Data: []byte(full)})
+		harness.Expect(t, traced, "traced", full) // although the hop header does not fit
+		l.holds(t)
+	})
+}
+
+// A leafnode with a smaller max_payload gets the messages that it accepts, also from a burst.
+func TestLeafnodeWithSmallerPayload(t *testing.T) {
+	eachLink(t, []string{"hub", "spoke"}, func(t *testing.T, kind string, startFar harness.Starter) {
+		if strings.HasSuffix(t.Name(), "hub_to_nats-server") {
+			t.Skip("a nats-server without a leafnode port does not tell its hub its max_payload")
+		}
+		l := startLinked(t, kind, startFar, "", "max_payload: 1000")
+		sub := harness.Subscribe(t, l.there, "s")
+		l.holds(t)
+		w, fits := harness.OpenWire(t, l.near), strings.Repeat("x", 1000)
+		w.Send(t, hello("burst")+"PUB s 1|a|PUB s 1|b|PUB s 1001|"+fits+"x|PUB s 1000|"+fits+"|")
+		for _, data := range []string{"a", "b", fits} {
+			harness.Expect(t, sub, "s", data)
+		}
+		l.holds(t)
+		dropped(t, l.near, "link_limit")
+	})
+}
+
+// [T-59]
+func TestTraceOfManySubscribersIsCut(t *testing.T) {
+	const subscribers = 20_000
+	eachLink(t, []string{"hub", "spoke"}, func(t *testing.T, kind string, startFar harness.Starter) {
+		l := startLinked(t, kind, startFar, "", "")
+		var subs strings.Builder
+		for i := range subscribers {
+			fmt.Fprintf(&subs, "SUB wide %d|", i)
+		}
+		w := harness.OpenWire(t, l.near)
+		w.Send(t, hello("many")+subs.String())
+		w.Alive(t)
+		traces := harness.Subscribe(t, l.there, "t")
+		harness.Subscribe(t, l.there, "wide")
+		l.holds(t)
+		harness.PublishMsg(t, l.here, &nats.Msg{Subject: "wide", Header: nats.Header{trace.DestHeader: {"t"}, trace.OnlyHeader: {"true"}}})
+		for range 2 {
+			m, err := trace.Parse(harness.Next(t, traces).Data, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if last := m.Events[len(m.Events)-1]; m.Server.Name == "NEAR" &&
+				(m.OmittedEvents == 0 || len(m.Events)+m.OmittedEvents != subscribers+2 || last.Kind != trace.Leaf || last.Hop != "1") {
+				t.Errorf("%d events and %d omitted; the last is %+v", len(m.Events), m.OmittedEvents, last)
+			}
+		}
+		l.holds(t)
+	})
+}
+
+// A mapping cannot multiply a subject past the limit, and a trace destination has that limit too.
+func TestSubjectsThatGrow(t *testing.T) {
+	t.Parallel()
+	l := startLinked(t, "route", harness.StartEmbedded, `mappings { "m.*": "`+strings.Repeat("$1.", 30)+`end" }`, "")
+	all := harness.Subscribe(t, l.there, ">")
+	harness.Until(t, "the interest", func() bool { return harness.Knows(t, l.near, ">") })
+	harness.Publish(t, l.here, "m."+strings.Repeat("x", 3000), "too long")
+	harness.PublishMsg(t, l.here, &nats.Msg{Subject: "s", Data: []byte("untraced"), Header: nats.Header{trace.DestHeader: {strings.Repeat("x", 70_000)}}})
+	harness.Publish(t, l.here, "m.x", "fits")
+	harness.Expect(t, all, "s", "untraced")
+	harness.Expect(t, all, strings.Repeat("x.", 30)+"end", "fits")
+	harness.Nothing(t, l.there, all)
+	dropped(t, l.near, "subject_too_long")
+	l.holds(t)
+}
+
+// A user can read the other server's loop subject in the monitoring of the account. Subscribing to it is no loop.
+func TestUserCannotFakeLoop(t *testing.T) {
+	eachLink(t, []string{"hub", "spoke"}, func(t *testing.T, kind string, startFar harness.Starter) {
+		l := startLinked(t, kind, startFar, "", "")
+		var z struct {
+			Leafs []struct {
+				Subs []string `json:"subscriptions_list"`
+			}
+		}
+		harness.GetJSON(t, l.near, "/leafz?subs=1", &z)
+		i := slices.IndexFunc(z.Leafs[0].Subs, func(s string) bool { return strings.HasPrefix(s, "$LDS.") })
+		if i < 0 {
+			t.Fatalf("no loop subject in %q", z.Leafs[0].Subs)
+		}
+		harness.Subscribe(t, l.here, z.Leafs[0].Subs[i])
+		l.holds(t)
+	})
+}
+
+// A leafnode's cluster name goes into the control lines of routes.
+func TestLeafnodeClusterNameWithLineEnd(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, `leafnodes { listen: "127.0.0.1:-1" }`)
+	for _, name := range []string{`a\tb`, `a\r\nb`} {
+		w := harness.OpenLeaf(t, srv)
+		w.Send(t, `CONNECT {"name":"L","cluster":"`+name+`"}|`)
+		if got := strings.Join(w.Rest(t), "|"); !strings.Contains(got, "cluster name cannot contain spaces") {
+			t.Errorf("%s is answered with %q", name, got)
+		}
+	}
+}
