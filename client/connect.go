@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/redact"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -54,9 +55,9 @@ func (c *Conn) admit(o *protocol.Connect) error {
 func describe(o *protocol.Connect) string {
 	switch {
 	case o.NKey != "":
-		return " - Nkey " + quoted(o.NKey)
-	case o.User != "":
-		return " - User " + quoted(o.User)
+		return " - Nkey " + quoted(redact.Keys(o.NKey))
+	case o.ShownUser() != "":
+		return " - User " + quoted(redact.Keys(o.User))
 	}
 	return ""
 }

@@ -3,18 +3,11 @@ package client
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strconv"
-	"sync"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/protocol"
 )
-
-// secrets are the credentials in a CONNECT. [C-23]
-var secrets = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`("(?i:pass|auth_token|jwt|sig)"\s*:\s*)"(?:[^"\\]|\\.)*"`)
-})
 
 // logOperation logs an operation as received. [C-14]
 func (c *Conn) logOperation(t *core.ProtocolLog, op protocol.Op, p *protocol.Parser) {
@@ -32,7 +25,7 @@ func (c *Conn) logOperation(t *core.ProtocolLog, op protocol.Op, p *protocol.Par
 		}
 		log.Tracef("%s - <<- [%s]", c.conn, joined("UNSUB", p.SID, max))
 	case protocol.OpConnect:
-		log.Tracef("%s - <<- [CONNECT %s]", c.conn, secrets().ReplaceAll(p.Arg, []byte(`$1"[REDACTED]"`)))
+		log.Tracef("%s - <<- [CONNECT %s]", c.conn, redactConnect(p.Arg))
 	default:
 		log.Tracef("%s - <<- [%s]", c.conn, op)
 	}

@@ -85,11 +85,6 @@ func (d *decoder) linkAuthorization(f *field, who string) *authBlock {
 		return nil
 	}
 	d.collectLinkUsers(a, f.Pos, who)
-	if who == "Cluster" {
-		d.o.Cluster.OtherUsers = a.others
-	} else {
-		d.o.Gateway.OtherUsers = a.others
-	}
 	if a.token != "" {
 		d.fail(f.Pos, "%s authorization does not support tokens", who)
 	}

@@ -22,14 +22,14 @@ func init() {
 func (d *decoder) leafUsers(f *field) []*User {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
-		d.fail(f.Pos, "Expected users field to be an array, got %v", f.Node.Plain())
+		d.fail(f.Pos, "Expected users field to be an array, got %v", shownUser(f.Node))
 		return nil
 	}
 	var users []*User
 	for _, n := range list {
 		t, ok := n.Value.(*tree)
 		if !ok {
-			d.fail(n.At(), "Expected user entry to be a map/struct, got %v", n.Plain())
+			d.fail(n.At(), "Expected user entry to be a map/struct, got %v", shownUser(n))
 			continue
 		}
 		u, before := &User{Pos: Pos(n.Pos)}, len(d.problems)

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/midge-nats/midge/internal/redact"
 )
 
 // The link blocks: what may stand in cluster, gateway and leafnodes.
@@ -43,29 +45,15 @@ func urls[T any](target func(*T) *[]*url.URL, what string) decodeField[T] {
 			u, err := url.Parse(strings.TrimSpace(w.text))
 			switch {
 			case err != nil || u.Host == "":
-				d.fail(w.pos, "error parsing %s url [%q]", what, withoutPassword(w.text))
+				d.fail(w.pos, "error parsing %s url [%q]", what, redact.URL(w.text))
 			case seen[u.String()]:
-				d.warn(w.pos, "invalid use of field %q: Duplicate %s entry detected", withoutPassword(w.text), what)
+				d.warn(w.pos, "invalid use of field %q: Duplicate %s entry detected", redact.URL(w.text), what)
 			default:
 				seen[u.String()] = true
 				*target(to) = append(*target(to), u)
 			}
 		}
 	}
-}
-
-// withoutPassword hides the password in a URL, even if it cannot be parsed: others may
-// read the log.
-func withoutPassword(s string) string {
-	start, end := strings.Index(s, "://"), strings.LastIndexByte(s, '@')
-	if start < 0 || end < start+3 {
-		return s
-	}
-	name, _, ok := strings.Cut(s[start+3:end], ":")
-	if !ok {
-		return s
-	}
-	return s[:start+3] + name + ":xxxxx" + s[end:]
 }
 
 // subjects makes the decoder of a list of subjects.
@@ -85,7 +73,7 @@ func init() {
 		},
 		"authorization": func(d *decoder, c *C, f *field) {
 			if a := d.linkAuthorization(f, "Cluster"); a != nil {
-				c.Username, c.Password, c.AuthTimeout = a.user, a.password, a.timeout
+				c.Username, c.Password, c.OtherUsers, c.AuthTimeout = a.user, a.password, a.others, a.timeout
 				c.Permissions = cmp.Or(c.Permissions, a.defaults) // the deprecated place
 			}
 		},
@@ -118,7 +106,7 @@ func initGateways() {
 		"host":   text(func(g *G) *string { return &g.Host }),
 		"authorization": func(d *decoder, g *G, f *field) {
 			if a := d.linkAuthorization(f, "Gateway"); a != nil {
-				g.Username, g.Password, g.AuthTimeout = a.user, a.password, a.timeout
+				g.Username, g.Password, g.OtherUsers, g.AuthTimeout = a.user, a.password, a.others, a.timeout
 				if a.defaults != nil {
 					d.fail(f.Pos, `"permissions" is not supported for gateways: restrict the users or accounts instead`)
 				}
@@ -230,7 +218,7 @@ func decodeProxyURL(d *decoder, p *ProxyOpts, f *field) {
 	}
 	u, err := url.Parse(v)
 	if err != nil || u.Scheme != "http" || u.Hostname() == "" {
-		d.fail(f.Pos, "proxy url %q is not http://host:port", withoutPassword(v))
+		d.fail(f.Pos, "proxy url %q is not http://host:port", redact.URL(v))
 		return
 	}
 	p.URL = u

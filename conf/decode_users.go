@@ -49,13 +49,13 @@ func init() {
 func (d *decoder) userList(f *field, acc *Account) (users []*User, nkeys []*NkeyUser) {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
-		d.fail(f.Pos, "Expected users field to be an array, got %v", f.Node.Plain())
+		d.fail(f.Pos, "Expected users field to be an array, got %v", shownUser(f.Node))
 		return nil, nil
 	}
 	for _, n := range list {
 		t, ok := n.Value.(*tree)
 		if !ok {
-			d.fail(n.At(), "Expected user entry to be a map/struct, got %v", n.Plain())
+			d.fail(n.At(), "Expected user entry to be a map/struct, got %v", shownUser(n))
 			continue
 		}
 		e, before := new(userEntry), len(d.problems)

@@ -276,7 +276,7 @@ func (d *decoder) maps(f *field, field, entry string) []*node {
 		if _, ok := n.Value.(*tree); ok {
 			entries = append(entries, n)
 		} else {
-			d.fail(n.At(), "Expected %s to be a map/struct, got %v", entry, n.Plain())
+			d.fail(n.At(), "Expected %s to be a map/struct, got %v", entry, shown(n))
 		}
 	}
 	return entries

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/midge-nats/midge/internal/redact"
 )
 
 // Changes has the log lines for the changes of a reload. [C-20]
@@ -39,7 +41,7 @@ var fixedBlocks = map[string][]string{
 }
 
 // secrets are the fields whose values are not shown in messages.
-var secrets = []string{"Password", "Token", "Nkey", "JetStreamKey", "JetStreamOldKey"}
+var secrets = []string{"Password", "Token", "Nkey", "JetStreamKey", "JetStreamOldKey", "Headers"}
 
 // Diff returns what changes between two sets of options, or why a running server cannot
 // change from one to the other. Both have their defaults.
@@ -161,7 +163,7 @@ func describeGateways(v reflect.Value) string {
 	for _, g := range v.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts) {
 		urls := make([]string, len(g.URLs))
 		for i, u := range g.URLs {
-			urls[i] = u.Redacted()
+			urls[i] = redact.URL(u.String())
 		}
 		list = append(list, fmt.Sprintf("%s:%v", g.Name, urls))
 	}

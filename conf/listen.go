@@ -23,7 +23,8 @@ func (c *ClusterOpts) Listen(s string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("invalid cluster url: %w", errors.Unwrap(err)) // the whole error has the password
+		// The error of url.Parse may quote the password.
+		return errors.New("invalid cluster url: it looks like nats://user:password@host:6222, with the password percent-encoded")
 	}
 	host, port, err := net.SplitHostPort(u.Host)
 	if err != nil {

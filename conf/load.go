@@ -46,6 +46,7 @@ func decodeOver(o *Options, t *tree, name string) (*Options, *Report, error) {
 	}
 	decodeBlock(d, topLevel, d.o, t, unknownTop)
 	d.finish()
+	redactProblems(d.problems, d.report.Warnings, d.report.Notes)
 	if len(d.problems) > 0 {
 		return nil, d.report, &Errors{d.problems}
 	}

@@ -89,7 +89,8 @@ func (o *OTLP) Check() error {
 	}
 	for name, value := range o.Headers {
 		if !isHeaderName(name) {
-			return fmt.Errorf("headers: %q is not the name of an HTTP header", name)
+			// The name is not shown: it is the whole header if a colon stands for the equals sign.
+			return errors.New("headers: a key is not the name of an HTTP header: give name and value apart, without blanks or a colon in the name")
 		}
 		if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
 			return fmt.Errorf("headers: the value of %s has a control character in it", name)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/redact"
 	"github.com/midge-nats/midge/internal/subject"
 )
 
@@ -261,7 +262,7 @@ func (r *RemoteLeafOpts) urls() ([]string, error) {
 	websockets := 0
 	list := make([]string, len(r.URLs))
 	for i, u := range r.URLs {
-		list[i] = u.Redacted()
+		list[i] = redact.URL(u.String())
 		if u.Scheme == "ws" || u.Scheme == "wss" {
 			websockets++
 		}

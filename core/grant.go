@@ -31,7 +31,7 @@ type Grant struct {
 
 // UserToken is the part of a user's JWT that monitoring shows.
 type UserToken struct {
-	JWT    string // empty where an authorization service made the user
+	JWT    string // empty for a bearer token, and where an authorization service made the user
 	Issuer string // the account's public key, or a signing key of its
 	Tags   []string
 }

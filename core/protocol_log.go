@@ -1,6 +1,10 @@
 package core
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/midge-nats/midge/internal/redact"
+)
 
 // ProtocolLog configures how operations and deliveries are logged. [C-14]
 type ProtocolLog struct {
@@ -49,14 +53,15 @@ func (p *Publisher) logInternal(m *Msg) {
 }
 
 // LogPayload logs what a message carries, in a direction: all of it, its beginning,
-// or only its header block.
+// or only its header block. JWTs are left out: a request to an authorization service is one, and has
+// the client's password in it. [C-23]
 func (t *ProtocolLog) LogPayload(log Logger, who any, direction string, body []byte, hdrLen int) {
 	if t.HeadersOnly {
 		if body = body[:hdrLen]; len(body) == 0 {
 			return
 		}
 	}
-	text := string(body)
+	text := redact.Keys(redact.Headers(string(body[:hdrLen])) + string(body[hdrLen:]))
 	if t.MaxBytes > 0 && len(text) > t.MaxBytes {
 		text = text[:t.MaxBytes] + "..."
 	}

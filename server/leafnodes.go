@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/conf"
@@ -162,6 +163,9 @@ func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) 
 	}
 	if token, err = jwt.ParseDecoratedJWT(text); err != nil {
 		return "", "", "", fmt.Errorf("leafnode credentials %q: %w", file, err)
+	}
+	if !strings.HasPrefix(token, "eyJ") { // the file's first block may be the seed, which the hub must not get
+		return "", "", "", fmt.Errorf("leafnode credentials %q: the file does not begin with a user JWT", file)
 	}
 	keys, err := jwt.ParseDecoratedUserNKey(text)
 	if err != nil {

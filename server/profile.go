@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/pprof"
+	"os"
 	"runtime"
 
 	"github.com/midge-nats/midge/internal/netx"
@@ -24,7 +25,7 @@ func (s *Server) startProfiling(opts *Options) error {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("/debug/pprof/cmdline", serveProgramName)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
@@ -41,4 +42,10 @@ func (s *Server) startProfiling(opts *Options) error {
 		}
 	})
 	return nil
+}
+
+// serveProgramName stands in for pprof.Cmdline, which would show arguments such as --pass.
+func serveProgramName(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	fmt.Fprint(w, os.Args[0])
 }

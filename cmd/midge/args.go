@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"strings"
+
+	"github.com/midge-nats/midge/internal/redact"
 )
 
 // serverArgs parses a server command line like Go's flag package: -p 4222, -p=4222,
@@ -24,6 +26,9 @@ func serverArgs(args []string) (values flagValues, words []string, err error) {
 		}
 		name := strings.TrimPrefix(arg[1:], "-")
 		if name == "" || name[0] == '-' || name[0] == '=' {
+			if flag, _, ok := strings.Cut(arg, "="); ok && redact.SecretName(flag) {
+				arg = flag
+			}
 			return values, nil, fmt.Errorf("bad flag syntax: %s", arg)
 		}
 		name, value, hasValue := strings.Cut(name, "=")

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -13,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/textfile"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -113,8 +114,11 @@ func (e *explainer) explain(severity string, problem conf.Problem) {
 	case problem.Pos.Line > 0:
 		at = problem.Pos.String() + ": "
 	}
-	fmt.Fprintf(&e.text, "%s%s: %s\n", at, severity, problem.Text)
+	fmt.Fprintf(&e.text, "%s%s: %s\n", at, severity, redact.Text(problem.Text))
 	if line, ok := e.line(problem.Pos); ok && strings.TrimSpace(line) != "" {
+		if redact.SecretName(problem.Hint) { // the key is a misspelled "password"
+			line = redact.Config(line, strings.Trim(wordAt(line, problem.Pos), `"'`))
+		}
 		margin := strconv.Itoa(problem.Pos.Line)
 		fmt.Fprintf(&e.text, "  %s | %s\n", margin, line)
 		if mark := marker(line, problem.Pos); mark != "" {
@@ -132,15 +136,15 @@ func (e *explainer) explain(severity string, problem conf.Problem) {
 	e.text.WriteString("\n")
 }
 
-// line returns the text of a line of a configuration file, if it can be read.
+// line returns the text of a line of a configuration file without its secrets, if it can be read.
 func (e *explainer) line(at conf.Pos) (string, bool) {
 	if at.Line <= 0 {
 		return "", false
 	}
 	lines, ok := e.lines[at.File]
 	if !ok {
-		if b, err := os.ReadFile(at.File); err == nil {
-			lines = strings.Split(string(b), "\n")
+		if text, err := textfile.ReadArmored(at.File); err == nil {
+			lines = strings.Split(redact.Config(string(text)), "\n")
 		}
 		e.lines[at.File] = lines
 	}
@@ -153,11 +157,8 @@ func (e *explainer) line(at conf.Pos) (string, bool) {
 // marker underlines the word at a place. It repeats the tabs before the word, so that
 // they are shown with the same width.
 func marker(line string, at conf.Pos) string {
-	column := at.Col // counts from 0 in the first line [C-5]
-	if at.Line > 1 {
-		column--
-	}
-	if column < 0 || column >= len(line) {
+	column, ok := offset(line, at)
+	if !ok {
 		return ""
 	}
 	indent := strings.Map(func(r rune) rune {
@@ -166,11 +167,29 @@ func marker(line string, at conf.Pos) string {
 		}
 		return ' '
 	}, line[:column])
+	return indent + strings.Repeat("^", max(1, len([]rune(wordAt(line, at)))))
+}
+
+// offset returns where a place is in its line, and reports whether the line is that long.
+func offset(line string, at conf.Pos) (int, bool) {
+	column := at.Col // counts from 0 in the first line [C-5]
+	if at.Line > 1 {
+		column--
+	}
+	return column, column >= 0 && column < len(line)
+}
+
+// wordAt returns the word that begins at a place in a line.
+func wordAt(line string, at conf.Pos) string {
+	column, ok := offset(line, at)
+	if !ok {
+		return ""
+	}
 	word := line[column:]
 	if end := strings.IndexAny(word, " \t:={}[],;#"); end > 0 {
 		word = word[:end]
 	}
-	return indent + strings.Repeat("^", max(1, len([]rune(word))))
+	return word
 }
 
 // parseErrorLine finds the line in the text of a parse error, and the included

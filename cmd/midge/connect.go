@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -36,6 +37,8 @@ func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string
 		flags.StringVar(v, name, fallback, help+" ($"+variable+")")
 		if f := flags.Lookup(name); name == "password" || name == "token" {
 			f.DefValue = "" // help must not show secrets
+		} else if name == "server" {
+			f.DefValue = withoutPassword(f.DefValue)
 		}
 	}
 	text(&c.server, "server", "MIDGE_SERVER", nats.DefaultURL, "NATS server `url`, several with commas")
@@ -148,6 +151,9 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 
 // explain adds advice to the error of a connection.
 func (c *connectFlags) explain(err error) error {
+	if _, ok := errors.AsType[*url.Error](err); ok { // it quotes the password
+		err = errors.New("not a valid url: it looks like nats://user:password@host:4222, with the password percent-encoded")
+	}
 	failed := fmt.Errorf("connect to %q: %w", withoutPassword(c.server), err)
 	var dial *net.OpError
 	switch {

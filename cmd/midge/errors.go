@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/midge-nats/midge/internal/redact"
 )
 
 // remedyError is an error with advice.
@@ -65,7 +67,7 @@ func (p *program) fail(err error) int {
 	if own := (*statusError)(nil); errors.As(err, &own) {
 		status = own.status
 	}
-	fmt.Fprintf(p.stderr, "%s: %v\n", p.name, err)
+	fmt.Fprintf(p.stderr, "%s: %s\n", p.name, redact.Text(err.Error()))
 	for err != nil {
 		var r *remedyError
 		if !errors.As(err, &r) {

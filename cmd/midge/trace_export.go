@@ -69,6 +69,9 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 		},
 	}
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok && e.GetFlag().Name == "headers" { // it quotes the value
+			err = errors.New("--headers takes key=value pairs with commas between them")
+		}
 		return withStatus(withRemedy(err, "midge trace export --help shows all flags"), usageStatus)
 	})
 	f.connect.register(c.Flags(), p.getenv)

@@ -20,7 +20,7 @@ const falseBlanks = "\u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u200
 func (p *parser) checkLookalikes(word string) {
 	if i := strings.IndexAny(word, falseBlanks); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(word[i:])
-		p.fail("%+q has a no-break space or the like in it (%U), which separates nothing: type a blank, or put the text in quotes", word, r)
+		p.fail("%+q has a no-break space or the like in it (%U), which separates nothing: type a blank, or put the text in quotes", p.shown(word), r)
 	}
 	first, _ := utf8.DecodeRuneInString(word)
 	last, _ := utf8.DecodeLastRuneInString(word)

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/redact"
 	"github.com/midge-nats/midge/internal/textfile"
 )
 
@@ -37,6 +38,7 @@ type parser struct {
 	scopes   []*Tree         // maps that are open, outermost first
 	env      map[string]bool // environment variables whose values are being parsed
 	spent    *spent
+	secret   bool  // the value being read may be a password
 	surplus  []Pos // of brackets at the end of the file that close nothing
 }
 
@@ -222,7 +224,18 @@ func (p *parser) entry(t *Tree) {
 		return
 	}
 	p.skipSeparator()
+	outer := p.secret
+	p.secret = outer || redact.SecretName(key)
 	t.add(&Field{Key: key, Pos: pos, Node: p.value()})
+	p.secret = outer
+}
+
+// shown returns a word of the file as a message may quote it. [C-23]
+func (p *parser) shown(word string) string {
+	if p.secret {
+		return redact.Mark
+	}
+	return redact.Keys(redact.URL(word))
 }
 
 // skipSeparator skips what stands between a key and its value. Without "=" or ":", and

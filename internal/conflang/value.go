@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/midge-nats/midge/internal/redact"
 )
 
 // value reads a value.
@@ -210,13 +212,13 @@ func (p *parser) bare() any {
 		if t, err := time.Parse(time.RFC3339, w); err == nil {
 			return t
 		}
-		p.fail("Expected Zulu formatted DateTime, but got '%s'", w)
+		p.fail("Expected Zulu formatted DateTime, but got '%s'", p.shown(w))
 	}
 	if m := floating(w); m != "" && (m == w || !Numeric(w) && isLetter(w[len(m)])) {
 		p.at = begin + len(m) // what is behind it has no business there
 		f, err := strconv.ParseFloat(m, 64)
 		if err != nil {
-			p.fail("Float '%s' is out of the range.", m)
+			p.fail("Float '%s' is out of the range.", p.shown(m))
 		}
 		return f
 	}
@@ -246,7 +248,7 @@ func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }
 func (p *parser) sized(digits, unit string) int64 {
 	v, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil {
-		p.fail("Integer '%s' is out of the range.", digits)
+		p.fail("Integer '%s' is out of the range.", p.shown(digits))
 	}
 	if unit == "" {
 		return v
@@ -257,7 +259,7 @@ func (p *parser) sized(digits, unit string) int64 {
 	}
 	for range strings.IndexByte("kmgtpe", unit[0]) + 1 {
 		if v > (1<<63-1)/base || v < -(1<<63-1)/base {
-			p.fail("Integer '%s%s' is out of the range.", digits, unit)
+			p.fail("Integer '%s' is out of the range.", p.shown(digits+unit))
 		}
 		v *= base
 	}
@@ -284,6 +286,9 @@ func (p *parser) variable() any {
 	}
 	text, ok := os.LookupEnv(name)
 	if !ok || name == "" {
+		if !redact.VariableName(name) {
+			name = p.shown(name)
+		}
 		p.stop("variable reference for '%s' on line %d can not be found", name, line)
 	}
 	return p.environment(name, text)
@@ -309,7 +314,7 @@ func (p *parser) environment(name, text string) any {
 	p.env[name] = true
 	defer delete(p.env, name)
 	const key = "value"
-	inner := &parser{file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, env: p.env, includes: p.includes, spent: p.spent}
+	inner := &parser{file: "$" + name, dir: p.dir, text: key + "=" + text, depth: p.depth, env: p.env, includes: p.includes, spent: p.spent, secret: p.secret}
 	t, err := inner.parse()
 	if err != nil {
 		p.stop("environment variable '%s': %w", name, err)

@@ -35,7 +35,7 @@ const (
 )
 
 // helpers know nothing of messaging; everything from core up may use them.
-var helpers = []string{"internal/bufpool", "internal/queue", "internal/netx", "internal/logging", "internal/group", "internal/sharing", "internal/token"}
+var helpers = []string{"internal/bufpool", "internal/queue", "internal/redact", "internal/netx", "internal/logging", "internal/group", "internal/sharing", "internal/token"}
 
 // A layer says what a package may import: packages of this module by their
 // path within it, other modules by their whole path. "x/..." is x and
@@ -50,13 +50,14 @@ type layer struct {
 // package that is not in it fails the test: give it its place. So does what is
 // allowed and not made use of.
 var graph = []layer{
-	{packages: join(helpers, "internal/subject", "internal/textfile", "protocol"), may: []string{xsync}},
+	{packages: join(helpers, "internal/subject", "protocol"), may: []string{xsync}},
+	{packages: []string{"internal/textfile"}, may: []string{"internal/redact"}},
 	{packages: []string{"internal/sublist"}, may: []string{"internal/subject"}},
 	{packages: []string{"internal/gatewayreply"}, may: []string{"protocol"}},
 	{packages: []string{"internal/measured"}, may: []string{"internal/subject", "protocol"}},
 	{packages: []string{"internal/access"}, may: []string{"internal/subject", "internal/sublist", "protocol"}},
-	{packages: []string{"internal/conflang"}, may: []string{"internal/textfile"}},
-	{packages: []string{"conf"}, may: []string{"internal/conflang", "internal/subject", "internal/textfile", jwt}},
+	{packages: []string{"internal/conflang"}, may: []string{"internal/redact", "internal/textfile"}},
+	{packages: []string{"conf"}, may: []string{"internal/conflang", "internal/redact", "internal/subject", "internal/textfile", jwt}},
 	{packages: []string{"internal/slack"}, may: []string{"golang.org/x/sys/unix"}},
 	{packages: []string{"internal/process"}, may: []string{"conf"}},
 	{packages: []string{"internal/explain"}, may: []string{"conf", "internal/subject"}},
@@ -158,7 +159,7 @@ var graph = []layer{
 			nuid),
 	},
 	{packages: []string{"internal/revocation"}, may: []string{"conf", "internal/group", "protocol", xcrypto}},
-	{packages: []string{"internal/resolver"}, may: []string{"internal/textfile", nkeys, jwt}},
+	{packages: []string{"internal/resolver"}, may: []string{"internal/redact", "internal/textfile", nkeys, jwt}},
 	{ // Who is let in beyond what the configuration itself says.
 		packages: []string{"internal/operator", "internal/callout"},
 		may: join(helpers, "core", "protocol", "internal/access", "internal/subject", "internal/resolver", "internal/auth", "internal/operator",

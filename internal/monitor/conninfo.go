@@ -82,7 +82,7 @@ func figuresOf(c *core.Conn) ConnInfo {
 		Stalls: f.Stalls, NumSubs: c.SubscriptionCount(), rtt: c.RTT(), conn: c,
 	}
 	if o := c.Connect(); o != nil {
-		ci.AuthorizedUser = o.User
+		ci.AuthorizedUser = o.ShownUser()
 	}
 	if g := c.Grant(); g != nil {
 		ci.Account, ci.AuthorizedUser = g.Account.Name(), cmp.Or(g.User, ci.AuthorizedUser)

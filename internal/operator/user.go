@@ -83,9 +83,13 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	if expires.IsZero() || !until.IsZero() && until.Before(expires) {
 		expires = until
 	}
+	shown := &core.UserToken{Issuer: u.Claims.Issuer, Tags: u.Claims.Tags}
+	if !limits.BearerToken && !u.Claims.BearerToken { // a bearer token alone lets its reader in
+		shown.JWT = u.Token
+	}
 	return &core.Grant{
 		Account: a.core, User: u.Claims.Subject, UserName: u.Claims.Name, Permissions: p, Configured: true, Source: u, ProxyRequired: limits.ProxyRequired,
-		Token:   &core.UserToken{JWT: u.Token, Issuer: u.Claims.Issuer, Tags: u.Claims.Tags},
+		Token:   shown,
 		Limits:  core.UserLimits{Subscriptions: int(limits.Subs), PayloadBytes: limits.Payload},
 		Expires: expires,
 	}, nil

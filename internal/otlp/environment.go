@@ -42,7 +42,7 @@ func (e *environment) fillSettings(s *Settings) {
 		s.Endpoint = e.endpoint()
 	}
 	if s.Headers == nil {
-		s.Headers = e.pairs(exporter+"TRACES_HEADERS", exporter+"HEADERS")
+		read(e, &s.Headers, parseHeaders, exporter+"TRACES_HEADERS", exporter+"HEADERS")
 	}
 	if s.Compression == "" {
 		read(e, &s.Compression, parseCompression, exporter+"TRACES_COMPRESSION", exporter+"COMPRESSION")
@@ -61,7 +61,7 @@ func (e *environment) fillSettings(s *Settings) {
 		read(e, &s.Service, parseText, "OTEL_SERVICE_NAME")
 	}
 	if s.Attributes == nil {
-		s.Attributes = e.pairs("OTEL_RESOURCE_ATTRIBUTES")
+		read(e, &s.Attributes, parsePairs, "OTEL_RESOURCE_ATTRIBUTES")
 	}
 	if s.Interval == 0 {
 		read(e, &s.Interval, parseMillis, "OTEL_BSP_SCHEDULE_DELAY")
@@ -116,12 +116,19 @@ func read[T any](e *environment, to *T, parse func(string) (T, error), names ...
 	}
 }
 
-// pairs reads "k=v,k2=v2", percent-encoded, nil if no variable has it.
-func (e *environment) pairs(names ...string) (m map[string]string) {
-	read(e, &m, parsePairs, names...)
-	return m
+// parseHeaders is parsePairs for HTTP headers.
+func parseHeaders(s string) (map[string]string, error) {
+	m, err := parsePairs(s)
+	if err != nil {
+		return nil, err
+	}
+	if (&conf.OTLP{Headers: m}).Check() != nil {
+		return nil, fmt.Errorf("it has to be like name=value,name2=value2, with the names and values of HTTP headers")
+	}
+	return m, nil
 }
 
+// parsePairs reads "k=v,k2=v2", percent-encoded.
 func parsePairs(s string) (map[string]string, error) {
 	m := make(map[string]string)
 	for pair := range strings.SplitSeq(s, ",") {

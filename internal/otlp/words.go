@@ -64,10 +64,14 @@ func newSecrets(s *Settings) secrets {
 		}
 	}
 	if u := s.Endpoint.User; u != nil {
-		password, _ := u.Password()
+		password, ok := u.Password()
+		if !ok { // the user is a token
+			add(u.Username())
+		}
 		add(password)
 		add(u.Username() + ":" + password)
 	}
+	add(s.Endpoint.RawQuery)
 	for _, values := range s.Endpoint.Query() {
 		for _, v := range values {
 			add(v)

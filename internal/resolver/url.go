@@ -3,13 +3,17 @@ package resolver
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+
+	"github.com/midge-nats/midge/internal/redact"
 )
 
 // URL asks a web server: the account's public key is appended to its base.
@@ -44,13 +48,17 @@ func (u *URL) Save(string, string) error { return nil }
 // Close ends idle connections.
 func (u *URL) Close() { u.client.CloseIdleConnections() }
 
+// get fetches what is below the base. Its errors do not show the credentials in the URL.
 func (u *URL) get(id string) (token string, err error) {
-	where := u.base + id
-	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, where, nil)
+	where := redact.URL(u.base + id)
+	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, u.base+id, nil)
 	if err != nil {
-		return "", fmt.Errorf("could not fetch <%q>: %w", where, err)
+		return "", fmt.Errorf("could not fetch <%q>: not a valid URL", where)
 	}
 	resp, err := u.client.Do(req)
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		e.URL = where
+	}
 	if err != nil {
 		return "", fmt.Errorf("could not fetch <%q>: %w", where, err)
 	}

@@ -44,7 +44,8 @@ func clientInfo(c *core.Conn) *ClientInfo {
 	}
 	ci.Host, _ = c.RemoteHost()
 	if o := c.Connect(); o != nil {
-		ci.Lang, ci.Version, ci.User, ci.JWT = o.Lang, o.Version, o.User, o.JWT
+		// Not its JWT: one that was refused here may be a bearer token that is valid elsewhere, or later.
+		ci.Lang, ci.Version, ci.User = o.Lang, o.Version, o.ShownUser()
 	}
 	if g := c.Grant(); g != nil {
 		ci.Account, ci.User, ci.NameTag = g.Account.Name(), g.User, g.Account.DisplayName()

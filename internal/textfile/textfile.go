@@ -10,8 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/midge-nats/midge/internal/redact"
 )
 
 // EncodingError is where a text stops being UTF-8.
@@ -77,6 +80,9 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 
 func readAll(name string, limit int64) ([]byte, error) {
 	f, err := open(name)
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		e.Path = redact.Keys(e.Path) // a key is sometimes given in place of its file's name
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -69,7 +70,7 @@ func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
 	src := bufio.NewReaderSize(io.LimitReader(nc, maxHead), readBuffer)
 	req, err := http.ReadRequest(src)
 	if err != nil {
-		return nil, fmt.Errorf("read request: %w", err)
+		return nil, fmt.Errorf("read request: %w", withoutInput(err))
 	}
 	if e := r.checkRequest(req); e != nil {
 		_ = e.answer(nc) // the connection ends anyway
@@ -194,4 +195,16 @@ func (r *Rules) keptCookies(req *http.Request) map[string]string {
 		}
 	}
 	return kept
+}
+
+// errNotHTTP stands for the errors of net/http that quote the input.
+var errNotHTTP = errors.New("malformed HTTP request")
+
+// withoutInput returns the error of reading a request without the offending line, which may be a
+// cookie, or the CONNECT of a client that has the wrong port.
+func withoutInput(err error) error {
+	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return err
+	}
+	return errNotHTTP
 }
