@@ -170,8 +170,12 @@ func (f *findings) otherTLS(o *Options) {
 		f.warn(l.peers && l.block.HandshakeFirst, l.path+".handshake_first", "routes and gateways send INFO before the handshake")
 	}
 	l := &o.LeafNode
-	f.refuse(l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "", "leafnodes.tls.verify_and_map",
-		`list the certificates' users in leafnodes.authorization.users, or write "verify"`)
+	if l.TLSBlock != nil && l.TLSBlock.Map && len(l.Users) == 0 && l.Username == "" {
+		const remedy = `list the certificates' users in leafnodes.authorization.users, or write "verify"`
+		byPassword := len(o.Users) > 0 || o.Username != "" // any certificate could be any of these users
+		f.refuse(byPassword, "leafnodes.tls.verify_and_map", remedy)
+		f.warn(!byPassword, "leafnodes.tls.verify_and_map", remedy)
+	}
 	for _, r := range l.Remotes {
 		f.pins("leafnodes.remotes.tls", r.TLSBlock, r.TLSConfig)
 	}
