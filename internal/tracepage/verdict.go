@@ -38,7 +38,7 @@ func (w *waterfall) conclude(r *Report) verdict {
 	}
 	var to []string
 	if clients > 0 {
-		to = append(to, count(clients, "client", "clients"))
+		to = append(to, atLeast(r)+count(clients, "client", "clients"))
 	}
 	if streams > 0 {
 		to = append(to, count(streams, "stream", "streams"))
@@ -107,6 +107,16 @@ func rules(why *explain.Answer) (list []explain.Step) {
 		list[i] = explain.Step{Text: Clean(list[i].Text), At: Clean(list[i].At)}
 	}
 	return list
+}
+
+// atLeast returns the words before a count of receivers that a cut trace has made too low.
+func atLeast(r *Report) (words string) {
+	r.Root.Walk(func(n *link.Node) {
+		if n.Message.OmittedEvents > 0 {
+			words = "at least "
+		}
+	})
+	return words
 }
 
 // notes returns remarks about wrong clocks, and about traces that are missing or cut.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"runtime/debug"
+	"time"
 )
 
 // exitOnPanic, when deferred, turns a panic into one that the caller cannot recover from. All groups
@@ -11,7 +12,7 @@ import (
 func exitOnPanic() {
 	if value := recover(); value != nil {
 		text := fmt.Sprintf("%v\n\n%s", value, debug.Stack())
-		go func() { panic(text) }()
+		time.AfterFunc(0, func() { panic(text) }) // on a goroutine without a guard
 		select {}
 	}
 }
