@@ -12,8 +12,8 @@ import (
 // and must not block. [O-32]
 type Exporter interface {
 	// Admit reports whether a message of an account may be exported, which is decided
-	// before any copy of it leaves. announced says that another server has admitted it
-	// already. [O-6]
+	// before any copy of it leaves. announced says that another server of this system has
+	// admitted it already. [O-6]
 	Admit(account string, announced bool) bool
 	// Adhoc reports whether messages without a trace context begin a trace. [O-5]
 	Adhoc() bool
@@ -58,10 +58,23 @@ func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.
 		return nil
 	}
 	e, announced, ok := h.NewExport(link, x.Adhoc())
-	if !ok || !x.Admit(acc.name, announced) {
+	if !ok || !x.Admit(acc.name, announced && c.isOwnServer()) {
 		return nil
 	}
 	return &e
+}
+
+// isOwnServer reports whether the connection is to a server of this system. Anybody with a user's
+// credentials can run a leafnode.
+func (c *Conn) isOwnServer() bool { return c.Kind() == KindRoute || c.Kind() == KindGateway }
+
+// dropAnnouncement removes the announcement from a client's or leafnode's message that this server
+// has not admitted: the servers behind it would take it as admitted. [O-6]
+func (c *Conn) dropAnnouncement(m *Msg) {
+	if c.broker.exporting.Load() == nil || c.isOwnServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
+		return
+	}
+	m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ParentHeader))
 }
 
 // ExportLife passes the record of a stored message's life to the exporter, if there is one.

@@ -64,11 +64,13 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 		}
 	}
 	export := c.AdmitExport(m.Account, m.Reply, &h)
-	if export == nil && h.Dest == "" {
-		return true
+	if export != nil || h.Dest != "" {
+		m.Trace = c.NewRecorder(h, m.Account, m.Subject, m.Size())
+		m.Trace.SetExport(export)
 	}
-	m.Trace = c.NewRecorder(h, m.Account, m.Subject, m.Size())
-	m.Trace.SetExport(export)
+	if export == nil {
+		c.dropAnnouncement(m)
+	}
 	return true
 }
 

@@ -109,11 +109,24 @@ const maxMessageBytes = 16 << 20
 // Content-Encoding header, empty if there was none. The bytes may come from
 // anyone; a message is returned only if it starts with an ingress. [T-18]
 func Parse(body []byte, contentEncoding string) (*Message, error) {
-	body, err := decompress(body, contentEncoding)
+	return ParseLimited(body, contentEncoding, maxMessageBytes)
+}
+
+// ParseLimited is like [Parse] for a message of at most limit bytes after decompression. The result
+// takes no more than about ten times that in memory.
+func ParseLimited(body []byte, contentEncoding string, limit int) (*Message, error) {
+	body, err := decompress(body, contentEncoding, limit)
+	if err != nil {
+		return nil, fmt.Errorf("trace message: %w", err)
+	}
+	events, err := checkValues(body, limit)
 	if err != nil {
 		return nil, fmt.Errorf("trace message: %w", err)
 	}
 	m := new(Message)
+	if events > fewEvents { // to grow by appending would take five times the memory
+		m.Events = make([]Event, 0, events)
+	}
 	if err := json.Unmarshal(body, m); err != nil {
 		return nil, fmt.Errorf("trace message: %w", err)
 	}
@@ -123,16 +136,16 @@ func Parse(body []byte, contentEncoding string) (*Message, error) {
 	return m, nil
 }
 
-func decompress(body []byte, contentEncoding string) ([]byte, error) {
+func decompress(body []byte, contentEncoding string, limit int) ([]byte, error) {
 	var from io.Reader
 	switch strings.ToLower(contentEncoding) {
 	case "", "identity":
-		if len(body) > maxMessageBytes {
-			return nil, fmt.Errorf("larger than %d bytes", maxMessageBytes)
+		if len(body) > limit {
+			return nil, fmt.Errorf("larger than %d bytes", limit)
 		}
 		return body, nil
 	case "snappy", "s2":
-		from = s2.NewReader(bytes.NewReader(body))
+		from = s2.NewReader(bytes.NewReader(body), s2.ReaderAllocBlock(4<<10))
 	case "gzip":
 		z, err := gzip.NewReader(bytes.NewReader(body))
 		if err != nil {
@@ -140,14 +153,14 @@ func decompress(body []byte, contentEncoding string) ([]byte, error) {
 		}
 		from = z
 	default:
-		return nil, fmt.Errorf("unknown content encoding %q", contentEncoding)
+		return nil, fmt.Errorf("unknown content encoding %.64q", contentEncoding)
 	}
-	out, err := io.ReadAll(io.LimitReader(from, maxMessageBytes+1))
+	out, err := io.ReadAll(io.LimitReader(from, int64(limit)+1))
 	if err != nil {
 		return nil, fmt.Errorf("decompress: %w", err)
 	}
-	if len(out) > maxMessageBytes {
-		return nil, fmt.Errorf("larger than %d bytes decompressed", maxMessageBytes)
+	if len(out) > limit {
+		return nil, fmt.Errorf("larger than %d bytes decompressed", limit)
 	}
 	return out, nil
 }

@@ -50,7 +50,8 @@ type Options struct {
 }
 
 // maxHeldBytes limits the memory of trace messages that wait for others. Above it they
-// become spans at once, and some may get the wrong parent span.
+// become spans at once, and some may get the wrong parent span. It also limits the spans that
+// wait for room in the queue.
 const maxHeldBytes = 64 << 20
 
 // Exporter makes spans of trace messages. Its methods may be called from any
@@ -64,13 +65,14 @@ type Exporter struct {
 	closing  chan struct{}
 
 	// Guarded by mu.
-	mu        sync.Mutex
-	held      []held // in the order they came
-	heldBytes int
-	unsent    []unsent // found no room in the sender's queue
-	register  spans.Register
-	maker     spans.Maker
-	admission admission
+	mu          sync.Mutex
+	held        []held // in the order they came
+	heldBytes   int
+	unsent      []unsent // found no room in the sender's queue
+	unsentBytes int
+	register    spans.Register
+	maker       spans.Maker
+	admission   admission
 }
 
 // held is a trace message that waits for those of the servers before.
@@ -129,9 +131,12 @@ func (x *Exporter) Add(in Message) {
 		x.skipMessage(m, in.Done, "its account is not exported")
 		return
 	}
-	h := held{message: m, place: place, bytes: memorySize(m), arrived: time.Now(), done: in.Done}
+	h := held{message: m, place: place, bytes: m.Memory(), arrived: time.Now(), done: in.Done}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.unsentBytes > maxHeldBytes {
+		return // without Done, so its stream delivers it again
+	}
 	x.held = append(x.held, h)
 	if x.heldBytes += h.bytes; x.heldBytes > maxHeldBytes {
 		x.export(x.takeHeld(time.Time{}))
@@ -168,7 +173,7 @@ func (x *Exporter) flush(before time.Time) {
 	defer x.mu.Unlock()
 	x.admission.rotate(time.Now())
 	waiting := x.unsent
-	x.unsent = nil
+	x.unsent, x.unsentBytes = nil, 0
 	for _, u := range waiting {
 		x.sendSpans(u.spans, u.done)
 	}
@@ -207,7 +212,7 @@ func (x *Exporter) export(list []held) {
 	slices.SortStableFunc(list, func(a, b held) int { return spans.ByPosition(a.message, b.message) })
 	for i := range list {
 		h := &list[i]
-		if !x.admission.admit(&h.place, h.done != nil || x.sender.HasRoom(0), h.arrived) {
+		if !x.admission.admit(&h.place, h.done != nil || x.sender.HasRoom("", 0, 0), h.arrived) {
 			x.skipMessage(h.message, h.done, "too many messages a second, or too many spans that wait")
 			continue
 		}
@@ -238,6 +243,7 @@ func (x *Exporter) sendSpans(made *tracepb.ResourceSpans, done func()) {
 	}
 	if done != nil {
 		x.unsent = append(x.unsent, unsent{made, done})
+		x.unsentBytes += otlp.Size(made)
 		return
 	}
 	x.admission.refuse(time.Now())
@@ -255,21 +261,4 @@ func (x *Exporter) reportMessage(m *trace.Message, what string) {
 	if x.opts.Verbose != nil {
 		x.opts.Verbose(m, what)
 	}
-}
-
-// memorySize estimates how much memory a trace message takes, in bytes.
-func memorySize(m *trace.Message) int {
-	const event = 512 // the structure and short strings
-	n := len(m.Events) * event
-	for i := range m.Events {
-		e := &m.Events[i]
-		n += len(e.Subject) + len(e.Name) + len(e.Error) + len(e.Account) + len(e.Subscription) + len(e.Stream)
-	}
-	for name, values := range m.Request.Header {
-		n += len(name)
-		for _, v := range values {
-			n += len(v)
-		}
-	}
-	return n
 }

@@ -19,8 +19,12 @@ import (
 // views.
 const (
 	maxTraced       = 200
-	maxTraceBytes   = 64 << 10
+	maxTraceBytes   = 64 << 10 // also after decompression
 	maxWaitingTrace = 1000
+
+	// maxTraceMemory bounds, in bytes, each of: the traces that wait to be decoded, those that wait
+	// for their message, and the messages.
+	maxTraceMemory = 8 << 20
 )
 
 // TraceView is a traced message.
@@ -40,6 +44,7 @@ type TraceView struct {
 type traces struct {
 	mu      sync.Mutex // guards the fields below
 	waiting []rawTrace
+	bytes   int    // of waiting
 	early   []part // whose previous server's part has not come yet
 	last    int    // id
 	list    []*traced
@@ -56,6 +61,7 @@ type part struct {
 	account string
 	context string // the traceparent header, by which the parts of a message belong together
 	message *trace.Message
+	bytes   int // of memory
 	views   int // that it has waited for
 }
 
@@ -65,6 +71,7 @@ type traced struct {
 	account, context string
 	parts            map[string]*trace.Message // by hop, "" for the first server
 	collector        link.Collector
+	bytes            int        // of memory
 	view             *TraceView // nil until all servers have told of it
 }
 
@@ -85,9 +92,10 @@ func (m *traced) awaits(p *part) bool {
 	})
 }
 
-func (m *traced) addTrace(t *trace.Message) {
-	m.parts[t.Hop()], m.view = t, nil
-	m.collector.Add(t)
+func (m *traced) addTrace(p *part) {
+	m.parts[p.message.Hop()], m.view = p.message, nil
+	m.collector.Add(p.message)
+	m.bytes += p.bytes
 }
 
 // contextOf returns the traceparent header, whose name may be written in any way.
@@ -104,8 +112,9 @@ func contextOf(m *trace.Message) string {
 func (t *traces) receive(account string, body []byte, encoding string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(body) <= maxTraceBytes && len(t.waiting) < maxWaitingTrace {
+	if size := len(body) + len(encoding); size <= maxTraceBytes && len(t.waiting) < maxWaitingTrace && t.bytes+size <= maxTraceMemory {
 		t.waiting = append(t.waiting, rawTrace{account, encoding, body})
+		t.bytes += size
 	}
 }
 
@@ -113,7 +122,7 @@ func (t *traces) receive(account string, body []byte, encoding string) {
 // trace destination. It drops headers: those who see the page may have no permission to receive
 // the message.
 func (r *rawTrace) read() (part, bool) {
-	m, err := trace.Parse(r.body, r.encoding)
+	m, err := trace.ParseLimited(r.body, r.encoding, maxTraceBytes)
 	if err != nil {
 		return part{}, false
 	}
@@ -122,6 +131,7 @@ func (r *rawTrace) read() (part, bool) {
 	if hop != "" {
 		m.Request.Header[trace.HopHeader] = []string{hop}
 	}
+	p.bytes = m.Memory() + len(p.context)
 	return p, p.context != ""
 }
 
@@ -131,7 +141,7 @@ func (t *traces) addPart(p *part) bool {
 	if p.message.Hop() == "" {
 		t.last++
 		m := &traced{id: t.last, account: p.account, context: p.context, parts: make(map[string]*trace.Message)}
-		m.addTrace(p.message)
+		m.addTrace(p)
 		t.list = append(t.list, m)
 		if len(t.list) > maxTraced {
 			t.list = slices.Delete(t.list, 0, 1)
@@ -140,7 +150,7 @@ func (t *traces) addPart(p *part) bool {
 	}
 	i := slices.IndexFunc(t.list, func(m *traced) bool { return m.awaits(p) })
 	if i >= 0 {
-		t.list[i].addTrace(p.message)
+		t.list[i].addTrace(p)
 	}
 	return i >= 0
 }
@@ -149,13 +159,16 @@ func (t *traces) addPart(p *part) bool {
 // server is tried again for a few views.
 func (t *traces) assignParts() {
 	const patience = 3
-	parts := t.early
+	parts, room := t.early, maxTraceMemory
+	for i := range parts {
+		room -= parts[i].bytes
+	}
 	for _, r := range t.waiting {
-		if p, ok := r.read(); ok {
-			parts = append(parts, p)
+		if p, ok := r.read(); ok && p.bytes <= room {
+			parts, room = append(parts, p), room-p.bytes
 		}
 	}
-	t.waiting = nil
+	t.waiting, t.bytes = nil, 0
 	for before := -1; before != len(parts); {
 		before = len(parts)
 		parts = slices.DeleteFunc(parts, func(p part) bool { return t.addPart(&p) })
@@ -164,6 +177,18 @@ func (t *traces) assignParts() {
 		parts[i].views++
 	}
 	t.early = slices.DeleteFunc(parts, func(p part) bool { return p.views > patience })
+	t.forgetOldest()
+}
+
+// forgetOldest removes the oldest messages until the others fit into maxTraceMemory.
+func (t *traces) forgetOldest() {
+	room := maxTraceMemory
+	for i, m := range slices.Backward(t.list) {
+		if room -= m.bytes; room < 0 {
+			t.list = slices.Delete(t.list, 0, i+1)
+			return
+		}
+	}
 }
 
 // view returns the messages whose parts are complete, the latest one first.

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,10 @@ import (
 const (
 	maxQueueBytes = 16 << 20
 	maxBatchBytes = 1 << 20
+
+	// maxSharedBytes is the most that an account may have waiting to share a request with other
+	// accounts. A collector refuses a request that is too large with all its spans. [O-36]
+	maxSharedBytes = 64 << 10
 )
 
 // Outcome is the final result for spans.
@@ -44,39 +49,69 @@ type entry struct {
 	from  *message
 }
 
-// queue holds the spans that wait, oldest first. It is safe for concurrent use.
+// lane holds the spans of one account that wait, oldest first.
+type lane struct {
+	account string
+	entries []entry
+	bytes   int
+}
+
+// load returns what waits in a lane, which may be nil.
+func (l *lane) load() Load {
+	if l == nil {
+		return Load{}
+	}
+	return Load{len(l.entries), l.bytes}
+}
+
+// queue holds the spans that wait. Accounts take turns, so that none waits behind another's
+// backlog. It is safe for concurrent use.
 type queue struct {
 	// Guarded by mu.
-	mu       sync.Mutex
-	entries  []entry
-	bytes    int
-	maxSpans int
+	mu        sync.Mutex
+	lanes     []*lane // none is empty; the first has the next turn
+	byAccount map[string]*lane
+	total     Load
+	maxSpans  int
 }
+
+// Size returns the size of spans in bytes of protobuf.
+func Size(rs *tracepb.ResourceSpans) int { return proto.Size(rs) }
 
 // add takes all spans or, if there is no room, none. look reports whether to wake the sender:
 // for the first span, which starts the interval, and for each full batch.
-func (q *queue) add(rs *tracepb.ResourceSpans, now time.Time, batch int, done func(Outcome)) (taken, look bool) {
+func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, batch int, done func(Outcome)) (taken, look bool) {
 	m := &message{done: done}
 	var list []entry
-	bytes := 0
+	var more Load
 	for _, scope := range rs.ScopeSpans {
 		for _, s := range scope.Spans {
 			e := entry{span: s, of: rs, scope: scope, bytes: proto.Size(s), added: now, from: m}
-			bytes += e.bytes
-			list = append(list, e)
+			list, more = append(list, e), more.Plus(Load{1, e.bytes})
 		}
 	}
-	m.unsettled = len(list)
+	if m.unsettled = len(list); len(list) == 0 {
+		return true, false
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.entries)+len(list) > q.maxSpans || q.bytes+bytes > maxQueueBytes {
+	l := q.byAccount[account]
+	if !Takes(l.load(), more, q.freeLocked()) {
 		return false, false
 	}
-	before, bytesBefore := len(q.entries), q.bytes
-	q.entries = append(q.entries, list...)
-	q.bytes += bytes
-	return true, before == 0 || before/batch != len(q.entries)/batch || bytesBefore/maxBatchBytes != q.bytes/maxBatchBytes
+	if l == nil {
+		if q.byAccount == nil {
+			q.byAccount = make(map[string]*lane)
+		}
+		l = &lane{account: account}
+		q.byAccount[account], q.lanes = l, append(q.lanes, l)
+	}
+	before := q.total
+	l.entries, l.bytes, q.total = append(l.entries, list...), l.bytes+more.Bytes, before.Plus(more)
+	return true, before.Count == 0 || before.Count/batch != q.total.Count/batch || before.Bytes/maxBatchBytes != q.total.Bytes/maxBatchBytes
 }
+
+func (q *queue) freeLocked() Load { return Load{q.maxSpans, maxQueueBytes}.Minus(q.total) }
 
 // takeBatch returns the next batch, of so many spans at most. If it is not yet time for
 // it, it returns how long the oldest span has still to wait, or a negative time for
@@ -84,41 +119,59 @@ func (q *queue) add(rs *tracepb.ResourceSpans, now time.Time, batch int, done fu
 func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) ([]entry, time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.entries) == 0 {
+	if len(q.lanes) == 0 {
 		return nil, -1
 	}
-	n, bytes := 0, 0
-	for n < len(q.entries) && n < maxSpans && (n == 0 || bytes+q.entries[n].bytes <= maxBatchBytes) {
-		bytes += q.entries[n].bytes
-		n++
+	if q.total.Count < maxSpans && q.total.Bytes <= maxBatchBytes {
+		oldest := slices.MinFunc(q.lanes, func(a, b *lane) int { return a.entries[0].added.Compare(b.entries[0].added) })
+		if wait := oldest.entries[0].added.Add(interval).Sub(now); wait > 0 {
+			return nil, wait
+		}
 	}
-	full := n == maxSpans || n < len(q.entries)
-	if wait := q.entries[0].added.Add(interval).Sub(now); wait > 0 && !full {
-		return nil, wait
+	var batch []entry
+	for bytes := 0; len(q.lanes) > 0 && len(batch) < maxSpans; {
+		l := q.lanes[0]
+		alone := l.bytes > maxSharedBytes
+		if len(batch) > 0 && (alone || bytes+l.bytes > maxBatchBytes) {
+			break
+		}
+		n, size := 0, 0
+		for n < min(len(l.entries), maxSpans-len(batch)) && (n == 0 || size+l.entries[n].bytes <= maxBatchBytes) {
+			size += l.entries[n].bytes
+			n++
+		}
+		batch, bytes = append(batch, l.entries[:n]...), bytes+size
+		if q.endTurnLocked(Load{n, size}); alone {
+			break
+		}
 	}
-	batch := make([]entry, n)
-	copy(batch, q.entries)
-	// The remaining entries move to the front, so that the memory of the queue is used
-	// again.
-	rest := copy(q.entries, q.entries[n:])
-	clear(q.entries[rest:])
-	q.entries = q.entries[:rest]
-	q.bytes -= bytes
 	return batch, 0
 }
 
-// hasRoom reports whether less than three quarters are used. The rest is for messages that
-// were admitted before. [O-6]
-func (q *queue) hasRoom(coming int) bool {
+// endTurnLocked removes what was taken from the first lane, and puts the rest last.
+func (q *queue) endTurnLocked(taken Load) {
+	l := q.lanes[0]
+	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
+	q.lanes[0], q.lanes = nil, q.lanes[1:]
+	if len(l.entries) > 0 {
+		q.lanes = append(q.lanes, l)
+	} else {
+		delete(q.byAccount, l.account)
+	}
+}
+
+// hasRoom reports whether an account may begin to export another message. own and all are the
+// messages, of it and of all accounts, that were admitted and are not here yet. [O-6]
+func (q *queue) hasRoom(account string, own, all int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return (len(q.entries)+coming)*4 < q.maxSpans*3 && q.bytes < maxQueueBytes/4*3
+	return Admits(q.byAccount[account].load().Plus(Load{Count: own}), q.freeLocked().Minus(Load{Count: all}))
 }
 
 func (q *queue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.entries)
+	return q.total.Count
 }
 
 func (q *queue) resize(maxSpans int) {

@@ -78,19 +78,26 @@ func (s *Sender) Configure(next *Settings) {
 // taken. They must not be changed any more. done is called once with what became of
 // them, by the goroutine that sends, and may be nil.
 func (s *Sender) Add(spans *tracepb.ResourceSpans, done func(Outcome)) bool {
+	return s.AddFor("", spans, done)
+}
+
+// AddFor is Add for the spans of one of several accounts, each of which has a share of the queue.
+func (s *Sender) AddFor(account string, spans *tracepb.ResourceSpans, done func(Outcome)) bool {
 	if s.closing.Load() != nil {
 		return false
 	}
-	taken, look := s.queue.add(spans, time.Now(), s.target.Load().settings.Batch, done)
+	taken, look := s.queue.add(account, spans, time.Now(), s.target.Load().settings.Batch, done)
 	if look {
 		s.wakeUp()
 	}
 	return taken
 }
 
-// HasRoom reports whether the queue is less than three quarters full, including coming
-// spans of messages that were admitted before. [O-6]
-func (s *Sender) HasRoom(coming int) bool { return s.queue.hasRoom(coming) }
+// HasRoom reports whether an account is within its share of the queue. own and all are the messages,
+// of it and of all accounts, that were admitted and are still to be added. [O-6]
+func (s *Sender) HasRoom(account string, own, all int) bool {
+	return s.queue.hasRoom(account, own, all)
+}
 
 // Waiting returns how many spans are queued.
 func (s *Sender) Waiting() int { return s.queue.len() }

@@ -372,7 +372,7 @@ func TestPatientSenderTellsOutcomes(t *testing.T) {
 }
 
 func added(q *queue, rs *tracepb.ResourceSpans) bool {
-	taken, _ := q.add(rs, time.Now(), 512, nil)
+	taken, _ := q.add("", rs, time.Now(), 512, nil)
 	return taken
 }
 
@@ -382,11 +382,11 @@ func TestQueueIsBounded(t *testing.T) {
 	q := queue{maxSpans: 8}
 	now := time.Now()
 	for i := range 2 {
-		if !q.hasRoom(2) || !added(&q, spans("a", "b")) {
+		if !q.hasRoom("", 2, 2) || !added(&q, spans("a", "b")) {
 			t.Fatalf("no room for message %d", i)
 		}
 	}
-	if q.hasRoom(2) || !q.hasRoom(1) {
+	if q.hasRoom("", 2, 2) || !q.hasRoom("", 1, 1) {
 		t.Error("with 4 of 8 used, 1 more can be let in and not 2")
 	}
 	if !added(&q, spans("a", "b", "c")) || added(&q, spans("a", "b")) || q.len() != 7 {
@@ -396,8 +396,8 @@ func TestQueueIsBounded(t *testing.T) {
 	name := strings.Repeat("x", 1<<20)
 	for added(&large, spans(name)) {
 	}
-	if n := large.len(); n != 15 {
-		t.Errorf("%d spans of 1 MiB wait, want 15", n)
+	if n := large.len(); n != 13 {
+		t.Errorf("%d spans of 1 MiB wait, want 13: seven eighths", n)
 	}
 	if batch, _ := large.takeBatch(512, time.Hour, now); len(batch) != 1 {
 		t.Errorf("a request of %d MiB", len(batch))

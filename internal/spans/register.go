@@ -62,8 +62,11 @@ type spanKey struct {
 
 type noteKey struct {
 	spanKey
-	server string
+	server trace.SpanID // see shortName
 }
+
+// shortName returns a hash of a server's name, which a stranger can make as long as a message.
+func shortName(name string) trace.SpanID { return hash([]string{name}) }
 
 func newGeneration() generation {
 	return generation{given: make(map[spanKey]bool), notes: make(map[noteKey][]trace.SpanID)}
@@ -84,7 +87,7 @@ func (r *Register) Enter(m *trace.Message, now time.Time) (IDs, bool) {
 func (r *Register) EnterAt(m *trace.Message, p *Place, now time.Time) (IDs, bool) {
 	r.dropOld(now)
 	derived := p.Server()
-	parent, noted := r.takeNote(noteKey{spanKey{p.Trace, derived}, m.Server.Name})
+	parent, noted := r.takeNote(noteKey{spanKey{p.Trace, derived}, shortName(m.Server.Name)})
 	if !noted {
 		parent = r.nearest(p)
 	}
@@ -111,7 +114,7 @@ func (r *Register) noteForwards(m *trace.Message, p *Place, id trace.SpanID) {
 		if e.Type != trace.EgressType || !trace.IsPosition(e.Hop) || r.current.noted >= maxRemembered {
 			continue
 		}
-		key := noteKey{spanKey{p.Trace, p.at(e.Hop)}, e.Name}
+		key := noteKey{spanKey{p.Trace, p.at(e.Hop)}, shortName(e.Name)}
 		r.current.notes[key] = append(r.current.notes[key], id)
 		r.current.noted++
 	}

@@ -38,7 +38,7 @@ func (r *resource) with(made []*tracepb.Span) *tracepb.ResourceSpans {
 
 // resourceOf returns the resource of a server. [O-29]
 func (k *Maker) resourceOf(s *trace.ServerInfo) *resource {
-	key := serverKey{id: s.ID, name: s.Name, cluster: s.Cluster, version: s.Version}
+	key := serverKey{id: text(s.ID), name: text(s.Name), cluster: text(s.Cluster), version: text(s.Version)}
 	if r := k.resources[key]; r != nil {
 		return r
 	}

@@ -17,7 +17,7 @@ const (
 // without cutting a character. [O-28]
 func text(s string) string {
 	if len(s) > maxText {
-		s = s[:maxText]
+		s = strings.Clone(s[:maxText])     // a span must not keep the rest in memory
 		for i := 1; i < utf8.UTFMax; i++ { // the last character may be incomplete
 			if tail := s[len(s)-i:]; utf8.RuneStart(tail[0]) {
 				if !utf8.FullRuneInString(tail) {
@@ -59,5 +59,5 @@ func traceState(r *trace.Request) string {
 	if len(state) > maxTraceState || !utf8.ValidString(state) {
 		return ""
 	}
-	return state
+	return strings.Clone(state) // it may be a part of a large header block
 }

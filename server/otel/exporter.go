@@ -27,12 +27,12 @@ type Exporter struct {
 	log      server.Logger
 	getenv   func(string) string
 	group    group.Group
-	inbox    inbox
+	inbox    *inbox
 	notice   chan struct{} // a message was refused
 	stopping chan struct{}
 
 	state    atomic.Pointer[state] // nil while nothing is exported
-	rates    sync.Map              // *otlp.Rate by the account's name
+	rates    sync.Map              // *rates by the account's name
 	messages [results]atomic.Int64
 
 	open deliveries // of the goroutine that makes spans
@@ -63,7 +63,7 @@ const (
 
 func newExporter(log server.Logger, getenv func(string) string) *Exporter {
 	return &Exporter{
-		log: log, getenv: getenv, inbox: inbox{signal: make(chan struct{}, 1)}, notice: make(chan struct{}, 1), stopping: make(chan struct{}),
+		log: log, getenv: getenv, inbox: newInbox(), notice: make(chan struct{}, 1), stopping: make(chan struct{}),
 	}
 }
 
@@ -125,11 +125,11 @@ func (x *Exporter) Admit(account string, announced bool) bool {
 	if s == nil || !s.includes(account) {
 		return false
 	}
-	if coming, hasRoom := x.inbox.len(); !hasRoom || !s.sender.HasRoom(coming) {
+	if own, all, hasRoom := x.inbox.waiting(account); !hasRoom || !s.sender.HasRoom(account, own, all) {
 		x.refuse(queueFull)
 		return false
 	}
-	if !announced && !x.rateOf(account).Take(s.settings.Limit, time.Now()) {
+	if !x.withinLimit(s, account, announced) {
 		x.refuse(overLimit)
 		return false
 	}
@@ -213,6 +213,7 @@ func (x *Exporter) gather() {
 // work makes spans of all that waits. It returns the list, to be used again.
 func (x *Exporter) work(list []work) []work {
 	list = x.inbox.takeAll(list)
+	defer clear(list) // or it keeps large headers until the next message comes
 	s := x.state.Load()
 	if s == nil {
 		return list // switched off meanwhile
@@ -235,7 +236,7 @@ func (x *Exporter) send(s *state, w *work) {
 		x.log.Errorf("Spans: %v", err)
 		return
 	}
-	if !s.sender.Add(made, nil) {
+	if !s.sender.AddFor(w.account(), made, nil) {
 		x.refuse(queueFull)
 		return
 	}

@@ -70,7 +70,7 @@ func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
 	}
 	// What begins here is bounded as everything that begins: a new consumer of an old
 	// stream has all its messages delivered once more. [O-36]
-	if !x.rateOf(l.Account).Take(s.settings.Limit, time.Now()) {
+	if !x.withinLimit(s, l.Account, false) {
 		x.refuse(overLimit)
 		return
 	}
@@ -83,7 +83,7 @@ func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
 
 func (x *Exporter) addSpan(s *state, server *trace.Server, l *trace.Life, began time.Time, settled spans.Settled) {
 	info := server.Info()
-	if !s.sender.Add(s.maker.Life(&info, l, began, settled), nil) {
+	if !s.sender.AddFor(l.Account, s.maker.Life(&info, l, began, settled), nil) {
 		x.refuse(queueFull)
 	}
 }

@@ -1,13 +1,30 @@
 package otel
 
-import "github.com/midge-nats/midge/internal/otlp"
+import (
+	"math"
+	"time"
 
-// rateOf returns how many messages of an account begin an export. One account cannot
+	"github.com/midge-nats/midge/internal/otlp"
+)
+
+// announcedFactor is how many times an account's limit its announced messages may come: each server
+// of the system admits up to the limit. It is a last resort, for announcements that a client has
+// forged on a server that exports nothing.
+const announcedFactor = 100
+
+// rates are those of one account.
+type rates struct{ begun, announced otlp.Rate }
+
+// withinLimit reports whether one more message of an account may be exported. One account cannot
 // use up what belongs to another. [O-36]
-func (x *Exporter) rateOf(account string) *otlp.Rate {
-	if r, ok := x.rates.Load(account); ok {
-		return r.(*otlp.Rate)
+func (x *Exporter) withinLimit(s *state, account string, announced bool) bool {
+	found, ok := x.rates.Load(account)
+	if !ok {
+		found, _ = x.rates.LoadOrStore(account, new(rates))
 	}
-	r, _ := x.rates.LoadOrStore(account, new(otlp.Rate))
-	return r.(*otlp.Rate)
+	r, limit := found.(*rates), s.settings.Limit
+	if announced {
+		return r.announced.Take(min(limit, math.MaxInt/announcedFactor)*announcedFactor, time.Now())
+	}
+	return r.begun.Take(limit, time.Now())
 }

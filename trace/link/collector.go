@@ -19,8 +19,9 @@ const (
 	// maxDepth bounds a hop id's numbers: no message travels this far.
 	maxDepth = 64
 
-	// maxMessages bounds what one collector keeps.
+	// maxMessages and maxBytes, of memory, bound what one collector keeps.
 	maxMessages = 1 << 12
+	maxBytes    = 256 << 20
 )
 
 // Collector gathers the trace messages of one traced message. It is not safe
@@ -29,6 +30,7 @@ type Collector struct {
 	root     *trace.Message
 	byHop    map[string]*trace.Message
 	unlinked []*trace.Message
+	bytes    int
 }
 
 // Add takes one trace message, which must not be changed afterwards, and
@@ -39,6 +41,11 @@ func (c *Collector) Add(m *trace.Message) bool {
 	if m == nil || len(m.Events) == 0 || c.Len() >= maxMessages {
 		return false
 	}
+	size := m.Memory()
+	if c.bytes+size > maxBytes {
+		return false
+	}
+	c.bytes += size
 	hop := m.Hop()
 	switch {
 	case hop == "" && c.root == nil && m.Ingress().Kind == trace.Client:

@@ -1,0 +1,56 @@
+package otlp
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/conf"
+)
+
+// However some accounts fill the queue, by number or by size, another finds room. [O-36]
+func TestQueueKeepsRoomForEachAccount(t *testing.T) {
+	for _, name := range []string{"x", strings.Repeat("x", 100_000)} {
+		q, now := queue{maxSpans: 4096}, time.Now()
+		for greedy := range 3 {
+			for account := fmt.Sprint("A", greedy); q.hasRoom(account, 0, 0); {
+				if taken, _ := q.add(account, spans(name), now, 512, nil); !taken {
+					break
+				}
+			}
+		}
+		for i := range 40 {
+			admitted := q.hasRoom("B", 0, 0)
+			if taken, _ := q.add("B", spans("b"), now, 512, nil); !admitted || !taken {
+				t.Fatalf("beside spans of %d bytes, B's span %d: admitted %v, taken %v", len(name), i, admitted, taken)
+			}
+		}
+	}
+}
+
+// An account's spans do not wait behind another's backlog, and are not lost with a request that
+// the other has made too large. [O-36]
+func TestAccountsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, conf.OTLP{}, reply{status: 503}, reply{status: 200}, reply{status: 413}, reply{status: 200})
+		b.AddFor("A", spans("first"), nil)
+		<-time.After(time.Second + time.Millisecond) // it waits for another try
+		large := strings.Repeat("a", 600_000)
+		for range 3 {
+			b.AddFor("A", spans(large), nil)
+		}
+		b.AddFor("B", spans("b"), nil)
+		<-time.After(time.Minute)
+		b.Close(time.Second)
+		var got []string
+		for _, request := range b.seen {
+			_, names, _ := strings.Cut(strings.ReplaceAll(request, large, "large"), " ")
+			got = append(got, names)
+		}
+		if got, want := strings.Join(got, "; "), "first; first; large; b; large; large"; got != want {
+			t.Errorf("requests %.200q, want %q", got, want)
+		}
+	})
+}
