@@ -165,6 +165,8 @@ func refusedRestores() []refusedRestore {
 		{name: "max_msg_size", want: "raise max_msg_size", config: streamConfig{"max_msg_size": 9999}, backup: one},
 		{name: "max_payload", want: "raise max_payload", server: func(o *Options) { o.MaxPayload = 9999 }, backup: one},
 		{name: "header size", want: "header size exceeds", backup: backupContents{messages: 1, subject: "a.1", header: headerBlock("A", strings.Repeat("x", 80_000))}},
+		{name: "long subject", want: "too long", backup: backupContents{messages: 1, subject: "a." + strings.Repeat("x", 60_000)}},
+		{name: "long deliver subject", want: "too long", backup: with(consumerOf("A", "deliver_subject", strings.Repeat("x", 70_000)))},
 		{name: "bad subject", want: "malformed", backup: backupContents{messages: 1, subject: "a.1 b\r\n"}},
 		{name: "account max_consumers", want: "maximum consumers", account: func(l *api.AccountLimits) { l.MaxConsumers = 1 }, backup: two},
 		{name: "stream max_consumers", want: "maximum consumers", config: streamConfig{"max_consumers": 1}, backup: two},
@@ -337,6 +339,40 @@ func TestRestoredScheduleNeedsAValidTarget(t *testing.T) {
 		must(t, s.Inspect(func() { got = len(s.Messages.Consumers()) })) // one for each schedule's next time
 		if got != want {
 			t.Errorf("target %q: %d schedules, want %d", target, got, want)
+		}
+	}
+}
+
+// Gaps between sequences take no memory, however large they are.
+func TestRestoreOfHugeGaps(t *testing.T) {
+	const last = 1<<61 + 1<<40
+	entries := []archiveEntry{{name: "state.json", payload: fmt.Appendf(nil, `{"last_seq":%d}`, uint64(last))}}
+	for _, seq := range []uint64{1, 2, 1 << 29, 1<<29 + 1, 1 << 40, 1 << 61} {
+		entries = append(entries, archiveEntry{name: "S", seq: seq, time: 1})
+	}
+	for _, storage := range []string{"file", "memory"} {
+		disk := vfs.NewMem()
+		b := startBench(t, disk, nil)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		must(t, b.restore(streamConfig{"name": "S", "storage": storage}, archive(archiveMagic, append(entries, archiveEntry{})...)))
+		must(t, b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 1 << 29, "no_erase": true}, nil))
+		for more := true; more; {
+			var err error
+			more, err = b.engine.tenant("APP").stream("S").Messages.Maintain(0)
+			must(t, err)
+		}
+		s, err := b.streamInfo("S")
+		runtime.ReadMemStats(&after)
+		if allocated := (after.TotalAlloc - before.TotalAlloc) >> 20; err != nil || s.State.Messages != 5 || allocated > 20 {
+			t.Errorf("%s: %d MB allocated for %+v, %v", storage, allocated, s.State, err)
+		}
+		if storage == "file" {
+			b.stop()
+			b = startBench(t, disk, nil)
+		}
+		if ack, err := b.put("S", "next"); err != nil || ack.Seq != last+1 {
+			t.Errorf("%s: the next message: %+v, %v", storage, ack, err)
 		}
 	}
 }

@@ -31,11 +31,8 @@ type refusal struct {
 func (s *Stream) check(p *publication) *refusal {
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
-	if why := checkRecordSize(p, s.isShared()); why != nil {
+	if why := s.checkRecordSize(p, s.isShared()); why != nil {
 		return why
-	}
-	if len(p.subject) > s.Env.Broker.MaxSubject() {
-		return &refusal{err: api.ErrStreamStoreFailed.With(errSubjectTooLong)}
 	}
 	if c.Sealed {
 		return &refusal{err: api.ErrStreamSealed}
@@ -54,10 +51,14 @@ func (s *Stream) check(p *publication) *refusal {
 	return nil
 }
 
-// checkRecordSize refuses a message that the store, or the log of a replicated stream, cannot hold.
-func checkRecordSize(p *publication, replicated bool) *refusal {
+// checkRecordSize refuses a message that the store, the log of a replicated stream or a control
+// line cannot hold.
+func (s *Stream) checkRecordSize(p *publication, replicated bool) *refusal {
 	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > entry.MaxMessageBytes && replicated {
 		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
+	}
+	if len(p.subject) > s.Env.Broker.MaxSubject() {
+		return &refusal{err: api.ErrStreamStoreFailed.With(errSubjectTooLong)}
 	}
 	return nil
 }

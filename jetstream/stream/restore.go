@@ -7,6 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
 // A stream is restored before its goroutine starts, while no other code can reach it. Its limits
@@ -28,7 +29,7 @@ const addedHeaderBytes = 4 << 10
 // CheckRestored returns an error if a message of a backup is too large to have been published.
 func (s *Stream) CheckRestored(rec *store.Record) error {
 	p, c := publication{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
-	if why := checkRecordSize(&p, c.Replicas > 1); why != nil {
+	if why := s.checkRecordSize(&p, c.Replicas > 1); why != nil {
 		return why.err
 	}
 	p.header = p.header[min(len(p.header), addedHeaderBytes):]
@@ -51,6 +52,9 @@ func (s *Stream) CheckRestored(rec *store.Record) error {
 
 // StoreRestored stores a message under its own sequence, and counts it against the limits.
 func (s *Stream) StoreRestored(rec store.Record) error {
+	if err := s.jumpTo(rec.Seq); err != nil {
+		return err
+	}
 	recs := []store.Record{rec}
 	_, err := s.change().Append(recs, false)
 	if err == nil {
@@ -74,6 +78,22 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 	return err
 }
 
+// jumpTo begins a new segment at a sequence that is far ahead. A backup may state any sequences,
+// and those within one segment take memory.
+func (s *Stream) jumpTo(next uint64) error {
+	f, ok := s.Messages.(*file.Store)
+	if !ok || next <= f.State().LastSeq+file.MaxGap {
+		return nil
+	}
+	if err := s.change().Skip(next); err != nil {
+		return err
+	}
+	if err := s.commitChanges(); err != nil {
+		return err
+	}
+	return f.EndSegment()
+}
+
 // RemoveRestored removes a restored message that the backup marks as deleted.
 func (s *Stream) RemoveRestored(seq uint64) error {
 	_, err := s.change().Remove(seq, false)
@@ -83,6 +103,9 @@ func (s *Stream) RemoveRestored(seq uint64) error {
 
 // EndRestored advances the stream to its original last sequence and reinstates its limits.
 func (s *Stream) EndRestored(last uint64) error {
+	if err := s.jumpTo(last + 1); err != nil {
+		return err
+	}
 	if last > s.Messages.State().LastSeq {
 		if err := s.change().Skip(last + 1); err != nil {
 			return err

@@ -159,7 +159,7 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 	if err != nil {
 		return // stored by a server that knows more patterns
 	}
-	if !subject.ValidLiteral(h.ScheduleTarget) {
+	if !subject.ValidLiteral(h.ScheduleTarget) || len(h.ScheduleTarget) > s.Env.Broker.MaxSubject() {
 		return // out of a backup, or stored before the stream allowed schedules
 	}
 	sc := &schedule{subject: subj, seq: seq, when: when}

@@ -125,6 +125,9 @@ func (s *Store) chooseRunLocked(budget int64) []*segment {
 			if g == s.active || g.kept || g.idx == nil && len(g.ents) > 0 || 2*garbage < n && n > s.opt.SegmentBytes/4 {
 				break
 			}
+			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
+				break
+			}
 			live += g.liveBytes + g.overhead
 			size += n
 			if live > budget || live > s.opt.SegmentBytes && j > i || g.head.Last-s.segs[i].base > 0 && g.lastSeq-s.segs[i].base > 1<<30 {

@@ -10,6 +10,20 @@ import (
 	"github.com/midge-nats/midge/jetstream/subjects"
 )
 
+// MaxGap is the longest run of unused sequences that is worth having inside a segment, which keeps
+// a bit for each of its sequences once a message is removed.
+const MaxGap = 1 << 16
+
+// EndSegment has the next change begin a new segment. It does nothing while changes are uncommitted.
+func (s *Store) EndSegment() error {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	if err := s.writable(); err != nil || s.active == nil || s.batch.dirty {
+		return err
+	}
+	return s.endSegment()
+}
+
 // roll starts a new segment: header on disk and its name in the directory
 // before anything in it can be acknowledged. [J-63] REQUIRES: wmu, no active.
 func (s *Store) roll() error {
