@@ -376,3 +376,34 @@ func TestRestoreOfHugeGaps(t *testing.T) {
 		}
 	}
 }
+
+// Messages that a backup stores and deletes again count for nothing, so they must not stay on disk.
+func TestRestoreFreesTheDiskOfDeletedMessages(t *testing.T) {
+	const blocks, each, size = 24, 8, 500_000
+	var files []tarFile
+	for n := range uint64(blocks) {
+		var block []byte
+		name := fmt.Sprint("S-", n+1)
+		for seq := n*each + 1; seq <= (n+1)*each; seq++ {
+			if seq%each == 1 { // keeps its segment
+				block = samples.AppendRecord(block, name, seq, 1, "S", "", "")
+				continue
+			}
+			block = samples.AppendRecord(block, name, seq, 1, "S", "", string(make([]byte, size)))
+			block = samples.AppendRecord(block, name, seq|samples.Tombstone, 1, "", "", "")
+		}
+		files = append(files, tarFile{name: fmt.Sprint("msgs/", n+1, ".blk"), data: block})
+	}
+	disk := vfs.NewMem()
+	b := startBench(t, disk, nil)
+	must(t, b.restore(streamConfig{"name": "S"}, tarOf(t, files...)))
+	used := 0
+	for _, file := range disk.Files() {
+		if strings.Contains(file, "/S/") {
+			used += len(disk.Bytes(file))
+		}
+	}
+	if s, err := b.streamInfo("S"); err != nil || s.State.Messages != blocks || used > 48<<20 {
+		t.Errorf("%d MB on disk for %+v, %v", used>>20, s.State, err)
+	}
+}

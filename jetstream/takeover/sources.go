@@ -20,8 +20,11 @@ type sourcePosition struct {
 	From uint64 `json:"from"` // headers of messages before this sequence are older
 }
 
-// maxSourcePositions bounds how many positions headers can add.
-const maxSourcePositions = 10_000
+// Headers can add so many positions, fewer with long keys.
+const (
+	maxSourcePositions = 10_000
+	maxSourceKeyBytes  = 16 << 20
+)
 
 // addSaved adds the positions that nats-server saves since 2.15. They are all that is left when the
 // copied messages are gone, as in a work queue.
@@ -35,8 +38,9 @@ func (p *sourcePositions) set(name string, at sourcePosition) {
 	if *p == nil {
 		*p = make(sourcePositions)
 	}
-	if old, ok := (*p)[name]; ok && at.From >= old.From || !ok && len(*p) < maxSourcePositions {
-		(*p)[name] = at
+	room := len(*p) < maxSourcePositions && len(*p)*len(name) < maxSourceKeyBytes
+	if old, ok := (*p)[name]; ok && at.From >= old.From || !ok && room {
+		(*p)[strings.Clone(name)] = at // not with the rest of its header
 	}
 }
 
