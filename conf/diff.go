@@ -56,6 +56,9 @@ func Diff(old, next *Options) (*Changes, error) {
 	if err := keepLinks(old, next); err != nil {
 		return nil, err
 	}
+	if err := keepResolver(old, next); err != nil {
+		return nil, err
+	}
 	if old.JetStream != next.JetStream && next.hasOperators() { // accounts would have to be claimed anew
 		return nil, refusal("JetStream", old.JetStream, next.JetStream)
 	}
@@ -102,6 +105,20 @@ func (o *Options) keepNoAuthUser(next *Options) error {
 func (o *Options) hasUser(name string) bool {
 	return slices.ContainsFunc(o.Users, func(u *User) bool { return u.Username == name }) ||
 		slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name })
+}
+
+// keepResolver refuses another source of accounts, and other rules for deleting them. Its
+// error shows no values: a URL may hold a password.
+func keepResolver(old, next *Options) error {
+	if old.Resolver == nil || next.Resolver == nil || !next.hasOperators() {
+		return nil
+	}
+	for _, name := range changed(reflect.ValueOf(*old.Resolver), reflect.ValueOf(*next.Resolver)) {
+		if slices.Contains([]string{"Type", "URL", "Dir", "AllowDelete", "HardDelete"}, name) {
+			return fmt.Errorf("config reload not supported for Resolver: %s has changed", name)
+		}
+	}
+	return nil
 }
 
 // keepLinks refuses changes in the blocks of links that are not possible.

@@ -128,6 +128,7 @@ func (s *Server) applyOptions(old, next *Options, st *setup) {
 		}
 	}
 	s.reloadOperators(next)
+	s.reloadAdmission(next)
 	s.reloadCallout(next)
 	s.clients.Apply(clientSettings(next, st.rules))
 	s.reloadWeb(next, st.rules)

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -18,8 +19,9 @@ import (
 
 // URL asks a web server: the account's public key is appended to its base.
 type URL struct {
-	base   string
-	client *http.Client
+	base    string
+	timeout time.Duration
+	client  atomic.Pointer[http.Client]
 }
 
 // NewURL makes one. A request may take no longer than timeout. tls is nil for
@@ -28,8 +30,17 @@ func NewURL(base string, timeout time.Duration, tls *tls.Config) *URL {
 	if !strings.HasSuffix(base, "/") {
 		base += "/"
 	}
+	u := &URL{base: base, timeout: timeout}
+	u.SetTLS(tls)
+	return u
+}
+
+// SetTLS replaces the TLS configuration for later requests.
+func (u *URL) SetTLS(tls *tls.Config) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tls, MaxIdleConnsPerHost: 4, IdleConnTimeout: 30 * time.Second}
-	return &URL{base: base, client: &http.Client{Timeout: timeout, Transport: transport}}
+	if old := u.client.Swap(&http.Client{Timeout: u.timeout, Transport: transport}); old != nil {
+		old.CloseIdleConnections()
+	}
 }
 
 // Reachable asks for no account in particular, which must be answered too.
@@ -46,7 +57,7 @@ func (u *URL) Load(id string) (string, error) { return u.get(id) }
 func (u *URL) Save(string, string) error { return nil }
 
 // Close ends idle connections.
-func (u *URL) Close() { u.client.CloseIdleConnections() }
+func (u *URL) Close() { u.client.Load().CloseIdleConnections() }
 
 // get fetches what is below the base. Its errors do not show the credentials in the URL.
 func (u *URL) get(id string) (token string, err error) {
@@ -55,7 +66,7 @@ func (u *URL) get(id string) (token string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("could not fetch <%q>: not a valid URL", where)
 	}
-	resp, err := u.client.Do(req)
+	resp, err := u.client.Load().Do(req)
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		e.URL = where
 	}
