@@ -66,7 +66,7 @@ func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.
 
 // isOwnServer reports whether the connection is to a server of this system. Anybody with a user's
 // credentials can run a leafnode.
-func (c *Conn) isOwnServer() bool { return c.Kind() == KindRoute || c.Kind() == KindGateway }
+func (c *Conn) isOwnServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
 // dropAnnouncement removes the announcement from a client's or leafnode's message that this server
 // has not admitted: the servers behind it would take it as admitted. [O-6]
