@@ -81,7 +81,7 @@ func (s *Server) replaceForeign(e *jetstream.Engine) {
 			return
 		}
 		quiet++
-		if slices.ContainsFunc(s.system.Peers(), func(p system.Peer) bool { return p.Foreign }) {
+		if slices.ContainsFunc(s.system.Peers(), func(p system.Peer) bool { return p.Foreign && p.Domain == s.getOpts().JetStreamDomain }) {
 			quiet = 0
 		}
 	}

@@ -30,12 +30,13 @@ func (s *Server) countStreamServers(opts *Options) int {
 	}
 	with := make(map[string]int)
 	for _, p := range s.system.Peers() {
-		switch {
+		switch _, configured := expected[p.Cluster]; {
+		case p.Domain != opts.JetStreamDomain && !configured: // behind a leafnode connection of the system account
 		case p.Foreign:
 			return math.MaxInt32
 		case p.Streams:
 			with[p.Cluster]++
-		default:
+		case configured:
 			expected[p.Cluster]--
 		}
 	}

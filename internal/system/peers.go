@@ -24,8 +24,9 @@ const peerPatience = 3 * statszInterval
 // Peer is another server of the system.
 type Peer struct {
 	Name, Cluster string
-	Streams       bool // it has JetStream
-	Foreign       bool // it has JetStream and is no midge
+	Domain        string // of JetStream
+	Streams       bool   // it has JetStream
+	Foreign       bool   // it has JetStream and is no midge
 
 	seen time.Time // when it sent something last
 }
@@ -151,7 +152,7 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string) {
 	if foreign { // a nats-server does not stand by for midge
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}
-	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Streams: m.Server.JetStream || m.Claim != nil, Foreign: foreign}) {
+	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, Streams: m.Server.JetStream || m.Claim != nil, Foreign: foreign}) {
 		s.sendStatsz(p)
 		s.publishConns()
 		s.askAllConns(p)
