@@ -25,8 +25,8 @@ type Server struct {
 	Full bool
 }
 
-// noNewCopies is the tag of servers that keep their copies but get no new ones. [JC-31]
-const noNewCopies = "!jetstream"
+// NoNewReplicas is the tag of servers that keep their copies but get no new ones. [JC-31]
+const NoNewReplicas = "!jetstream"
 
 // Request is a stream that needs a place.
 type Request struct {
@@ -117,7 +117,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 				break
 			}
 		}
-		if s.UniqueTag != "" {
+		if s.UniqueTag != "" && !slices.ContainsFunc(tags, s.isUniqueTag) { // a placement in one zone overrides it
 			tag, ok := s.uniqueTag()
 			if !ok || taken[tag] {
 				why.add(tagNotUnique, "")
@@ -137,7 +137,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 // servers chosen, and the placement's tag if that is the reason.
 func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string) {
 	has := slices.Contains(r.Has, s.Name)
-	if !has && s.hasTag(noNewCopies) {
+	if !has && s.hasTag(NoNewReplicas) {
 		return excluded, ""
 	}
 	if o, tag := s.matchTags(tags); o != none || has {
@@ -184,9 +184,14 @@ func (s *Server) hasTag(tag string) bool {
 // uniqueTag returns the server's tag of the kind that no two copies may share.
 func (s *Server) uniqueTag() (tag string, ok bool) {
 	for _, t := range s.Tags {
-		if t = strings.ToLower(t); strings.HasPrefix(t, strings.ToLower(s.UniqueTag)) {
-			return t, true
+		if s.isUniqueTag(t) {
+			return strings.ToLower(t), true
 		}
 	}
 	return "", false
+}
+
+// isUniqueTag reports whether a tag is of that kind.
+func (s *Server) isUniqueTag(tag string) bool {
+	return strings.HasPrefix(strings.ToLower(tag), strings.ToLower(s.UniqueTag))
 }
