@@ -76,7 +76,8 @@ func (c *Consumer) handleAck(m *Message) {
 	switch p := m.Payload; {
 	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
 		if ahead {
-			return // not even confirmed
+			c.confirmIfGone(t.Stream, m.Reply)
+			return
 		}
 		c.ack(t)
 	case bytes.HasPrefix(p, ackNak):
@@ -85,6 +86,7 @@ func (c *Consumer) handleAck(m *Message) {
 		c.extendAckWait(t)
 	case bytes.HasPrefix(p, ackTerm):
 		if ahead {
+			c.confirmIfGone(t.Stream, m.Reply)
 			return
 		}
 		c.term(t, string(bytes.TrimSpace(p[len(ackTerm):])))
@@ -101,6 +103,14 @@ func (c *Consumer) handleAck(m *Message) {
 	c.noteActivity()
 	if len(m.Reply) > 0 {
 		c.stream.Confirm(m.Reply)
+	}
+}
+
+// confirmIfGone confirms the acknowledgement of a message that is not delivered, if the stream no longer
+// has it: it cannot come again. Any other gets no response, since it is still to be delivered.
+func (c *Consumer) confirmIfGone(seq uint64, reply []byte) {
+	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
+		c.stream.Confirm(reply)
 	}
 }
 

@@ -24,7 +24,7 @@ type Totals struct {
 // copy has damaged messages that other copies have yet to replace.
 func TotalsOf(s store.Stream) (t Totals, ok bool) {
 	st := s.State()
-	t = Totals{Messages: st.Messages, Bytes: st.Bytes, First: st.FirstSeq, Last: st.LastSeq, Subjects: uint64(st.Subjects)}
+	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, First: st.FirstSeq, Last: st.LastSeq, Subjects: uint64(st.Subjects)}
 	names := s.Consumers()
 	slices.Sort(names)
 	sum := crc32.NewIEEE()

@@ -7,6 +7,8 @@ import "time"
 type State struct {
 	Messages uint64
 	Bytes    uint64
+	// Overhead is what a file store does not count in Bytes because its stream is a memory stream.
+	Overhead uint64
 	// FirstSeq of a stream without messages is LastSeq+1, and 0 if it was
 	// never used and has no configured first sequence.
 	FirstSeq  uint64

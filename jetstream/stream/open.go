@@ -73,7 +73,7 @@ func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
 	o := s.Env
 	opt := file.Options{
 		FS: o.FS, Dir: path.Join(s.Dir, layout.MsgsDir), Limits: layout.LimitsOf(cfg), FirstSeq: cfg.FirstSeq, Sync: o.syncLevel(cfg), Mirror: cfg.Mirror != nil,
-		Relief:   s.Env.Host.FreeReserve,
+		Relief: s.Env.Host.FreeReserve, MemorySizes: cfg.Storage == api.MemoryStorage,
 		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
 	}
 	if s.Copied { // the log of the group has what is not synced here

@@ -67,7 +67,7 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 // that replace others within the batch are not set off: a batch near a limit may
 // be refused that would just fit.
 func (s *Store) refuseAnyLocked(recs []store.Record) error {
-	have, before := s.totals, map[string]uint64{}
+	have, before := s.accountedLocked(), map[string]uint64{}
 	for i := range recs {
 		r := &recs[i]
 		size, err := s.admitLocked(r, have, before[string(r.Subject)])
@@ -78,7 +78,7 @@ func (s *Store) refuseAnyLocked(recs []store.Record) error {
 			return err
 		}
 		have.Messages++
-		have.Bytes += size
+		have.Bytes += s.accountedSize(size, len(r.Header) > 0)
 		before[string(r.Subject)]++
 	}
 	return nil
@@ -88,11 +88,11 @@ func (s *Store) refuseAnyLocked(recs []store.Record) error {
 func (s *Store) CheckRoom(r *store.Record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, err := s.admitLocked(r, s.totals, 0)
+	_, err := s.admitLocked(r, s.accountedLocked(), 0)
 	return err
 }
 
-// admitLocked checks one message against limits and returns its accounted size. Before it
+// admitLocked checks one message against limits and returns its size in a file stream. Before it
 // come others of its batch on the same subject, which are not stored yet.
 func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (size uint64, err error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > math.MaxUint16 {
@@ -105,7 +105,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 	if !s.limits.DiscardNew {
 		return size, nil
 	}
-	a := store.Arrival{Size: size, Rollup: r.Rollup, Least: store.FileMsgBytes(len(r.Subject), 0, 0)}
+	a := store.Arrival{Size: s.accountedSize(size, len(r.Header) > 0), Rollup: r.Rollup, Least: s.accountedSize(store.FileMsgBytes(len(r.Subject), 0, 0), false)}
 	replaces := r.Rollup == store.RollupSubject
 	if id, ok := s.subjects.Get(r.Subject); ok && (replaces || s.limits.MaxMsgsPerSubject > 0) {
 		a.OnSubject = s.subjects.Entry(id).Messages
@@ -113,7 +113,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 		if replaces && a.OnSubject > 0 && s.limits.MaxBytes > 0 {
 			if first, ferr := s.firstOfLocked(id); ferr == nil {
 				if m, merr := s.inspectLocked(first); merr == nil {
-					a.Oldest = m.account
+					a.Oldest = s.accountedSize(m.account, m.hasHeader)
 				}
 			}
 		}
@@ -124,7 +124,7 @@ func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (
 
 // appendLocked stages one message and everything it displaces.
 func (s *Store) appendLocked(r *store.Record) error {
-	size, err := s.admitLocked(r, s.totals, 0)
+	size, err := s.admitLocked(r, s.accountedLocked(), 0)
 	if err != nil {
 		return err
 	}
@@ -163,6 +163,7 @@ func (s *Store) addLocked(g *segment, r *store.Record, off, frame int64, size ui
 	g.live++
 	g.liveBytes += frame
 	g.msgBytes += size
+	s.setWithHeadersLocked(g, g.withHeaders+bit(len(r.Header) > 0))
 	if g.firstTime == 0 {
 		g.firstTime = r.Time
 	}

@@ -30,6 +30,7 @@ import (
 //	ttls:     n, (expires±, sequence)...
 //	consumers: n, (length, name, state)...
 //	missed:    n, (length, name, sequence)...
+//	optional:  for each segment, its messages with headers (accounting.go)
 
 // encodeCheckpointLocked writes down the whole state, behind room for the head.
 // REQUIRES: wmu and mu, nothing staged, no active segment.
@@ -73,7 +74,7 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	for name, seq := range s.missed {
 		b = u(append(u(b, uint64(len(name))), name...), seq)
 	}
-	return b
+	return s.appendWithHeadersLocked(b)
 }
 
 func (s *Store) appendSubjectsLocked(b []byte) []byte {
@@ -171,6 +172,7 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	s.decodeTotals(v)
 	table := decodeSegments(v)
 	s.decodeRest(v)
+	s.decodeWithHeaders(v, table)
 	if v.Bad || len(v.Rest) > 0 || s.floor > s.next || s.next == 0 {
 		return format.ErrCheckpoint
 	}
@@ -275,7 +277,7 @@ func (r *recoverer) attach(table []*segment) error {
 		if g.base != t.base {
 			return format.ErrCheckpoint
 		}
-		g.lastSeq, g.live, g.liveBytes, g.msgBytes = t.lastSeq, t.live, t.liveBytes, t.msgBytes
+		g.lastSeq, g.live, g.liveBytes, g.msgBytes, g.withHeaders = t.lastSeq, t.live, t.liveBytes, t.msgBytes, t.withHeaders
 		g.firstTime, g.lastTime, g.kept, g.dead = t.firstTime, t.lastTime, t.kept, t.dead
 		if g.head.Generation == t.head.Generation {
 			g.end = t.end

@@ -64,6 +64,9 @@ type Options struct {
 	// ends where a loss of power has left something out, and skips no sequences.
 	Replicated bool
 
+	// MemorySizes: messages count for as many bytes as in a memory stream.
+	MemorySizes bool
+
 	// EndAtGap: of what was not synced when the power failed nothing counts behind the first part that is
 	// missing. Without it the rest does, and the store says what is lost.
 	EndAtGap bool

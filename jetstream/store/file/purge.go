@@ -132,6 +132,7 @@ func (s *Store) dropAllLocked() {
 	s.ttls = nil
 	for _, g := range s.segs {
 		g.live, g.liveBytes, g.msgBytes = 0, 0, 0
+		s.setWithHeadersLocked(g, 0)
 		for i := range g.ids {
 			g.ids[i] = subjects.None
 		}
@@ -180,6 +181,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 	}
 	s.totals.Messages -= g.live
 	s.totals.Bytes -= g.msgBytes
+	s.setWithHeadersLocked(g, 0)
 	g.live, g.liveBytes, g.msgBytes = 0, 0, 0
 	g.setAllDead()
 	return true

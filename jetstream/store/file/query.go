@@ -326,11 +326,12 @@ func (s *Store) Consumers() []string {
 func (s *Store) State() store.State {
 	s.mu.RLock()
 	st := store.State{
-		Messages: s.totals.Messages, Bytes: s.totals.Bytes, FirstSeq: s.floor, LastSeq: s.next - 1,
+		Messages: s.totals.Messages, Bytes: s.accountedLocked().Bytes, FirstSeq: s.floor, LastSeq: s.next - 1,
 		Subjects: s.subjects.Live(), Applied: s.applied,
 		Lost:     store.Lost{Seqs: s.lost.List(store.LostListed), Count: s.lost.Count, Bytes: s.lostBytes},
 		LastSync: time.Unix(0, s.lastSync.Load()),
 	}
+	st.Overhead = s.totals.Bytes - st.Bytes
 	if !s.used && s.opt.FirstSeq == 1 {
 		st.FirstSeq = 0 // never used [J-13]
 	}

@@ -505,6 +505,7 @@ func (r *recoverer) loseSegment(g *segment) {
 	s.segs = slices.DeleteFunc(s.segs, func(o *segment) bool { return o == g })
 	s.totals.Messages -= g.live
 	s.totals.Bytes -= g.msgBytes
+	s.setWithHeadersLocked(g, 0)
 	// Which subjects they were on is not known any more: count anew.
 	s.recountLocked()
 }

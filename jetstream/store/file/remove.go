@@ -21,6 +21,8 @@ type facts struct {
 	id      subjects.ID // of its subject, None if that is unknown
 	time    int64
 	ttl     time.Duration
+
+	hasHeader bool // false if that is unknown
 }
 
 // inspectLocked reads a live message to remove it. It may read the disk under
@@ -100,7 +102,7 @@ func (s *Store) factsLocked(g *segment, frame format.Frame, off int64) (facts, e
 	}
 	// Interned, so that an index has it even if all its messages are gone.
 	f.id = s.subjects.Intern(m.Subject)
-	f.seq, f.time, f.ttl = m.Seq, m.Time, m.TTL
+	f.seq, f.time, f.ttl, f.hasHeader = m.Seq, m.Time, m.TTL, len(m.Header) > 0
 	f.account = store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
 	return f, nil
 }
@@ -111,6 +113,7 @@ func (s *Store) unlinkLocked(seq uint64, f *facts) {
 		s.clearLostLocked(seq, seq)
 		s.healed = 0
 	}
+	s.setWithHeadersLocked(f.seg, f.seg.withHeaders-min(f.seg.withHeaders, bit(f.hasHeader)))
 	s.uncountLocked(f.seg, seq, f.frame, f.account)
 	if f.id != subjects.None {
 		s.unsubjectLocked(f.id, seq)
@@ -126,6 +129,7 @@ func (s *Store) unlinkLocked(seq uint64, f *facts) {
 func (s *Store) uncountLocked(g *segment, seq uint64, frame int64, account uint64) {
 	g.setDead(seq)
 	g.live--
+	s.setWithHeadersLocked(g, min(g.withHeaders, g.live))
 	g.liveBytes = max(0, g.liveBytes-frame)
 	if account = min(account, g.msgBytes); g.live == 0 {
 		account = g.msgBytes // what was guessed of others is put right
@@ -257,7 +261,7 @@ func (s *Store) dropFirstLocked() (subjects.ID, bool) {
 // enforceLocked removes from the front until the limits hold. It returns how many, and the
 // subject of the last one.
 func (s *Store) enforceLocked() (removed int, subject []byte) {
-	for s.limits.Exceeded(s.totals) {
+	for s.limits.Exceeded(s.accountedLocked()) {
 		id, ok := s.dropFirstLocked()
 		if !ok {
 			break
@@ -345,7 +349,7 @@ func (s *Store) SetLimits(l store.Limits) error {
 	s.locked(func() {
 		old := s.limits
 		s.limits = l
-		lower = s.limits.Exceeded(s.totals) ||
+		lower = s.limits.Exceeded(s.accountedLocked()) ||
 			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.crowdedLocked(uint64(l.MaxMsgsPerSubject))
 	})
 	if !lower || s.totals.Messages == 0 {

@@ -31,6 +31,8 @@ type segment struct {
 	live      uint64
 	liveBytes int64
 	msgBytes  uint64
+	// withHeaders counts the live messages that have headers (accounting.go).
+	withHeaders uint64
 	// firstTime and lastTime are of its first and last message.
 	firstTime int64
 	lastTime  int64
@@ -59,6 +61,7 @@ func (g *segment) addTotals(o *segment) {
 	g.live += o.live
 	g.liveBytes += o.liveBytes
 	g.msgBytes += o.msgBytes
+	g.withHeaders += o.withHeaders
 	g.firstTime = cmp.Or(g.firstTime, o.firstTime)
 	g.lastTime = cmp.Or(o.lastTime, g.lastTime)
 }

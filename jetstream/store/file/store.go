@@ -95,6 +95,8 @@ type state struct {
 	lastTime int64
 	applied  uint64
 
+	withHeaders uint64 // the sum over segs
+
 	lost      seqset.Set
 	lostBytes uint64
 	missed    map[string]uint64 // the newest message of a subject, where that is lost
@@ -176,7 +178,9 @@ func Open(opt Options) (*Store, error) {
 		_ = unlock() // the error that matters is the first
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
-	if err := s.SetLimits(opt.Limits); err != nil {
+	if opt.MemorySizes && opt.Replicated { // it may count more than its leader, and must not remove messages for that
+		s.limits = opt.Limits
+	} else if err := s.SetLimits(opt.Limits); err != nil {
 		s.retireAll()
 		_ = unlock()
 		return nil, fmt.Errorf("open stream store %s: limits: %w", opt.Dir, err)

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"maps"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/storetest"
@@ -24,12 +25,17 @@ var variants = map[string]Options{
 // TestSuite runs the common suite over every way to store a stream, with
 // segments and caches so small that the random operations cross all borders.
 func TestSuite(t *testing.T) {
-	for name, opt := range variants {
+	all := maps.Clone(variants)
+	all["memory sizes"] = Options{MemorySizes: true}
+	for name, opt := range all {
 		t.Run(name, func(t *testing.T) {
-			disk := vfs.NewMem()
+			disk, size := vfs.NewMem(), store.FileMsgBytes
+			if opt.MemorySizes {
+				size = store.MemoryMsgBytes
+			}
 			opt.FS, opt.SegmentBytes, opt.TailBytes, opt.CacheBytes, opt.CheckpointBytes = disk, 4096, 1024, 1, 20000
 			storetest.Run(t, storetest.Options{
-				Size: store.FileMsgBytes,
+				Size: size,
 				Open: func(t testing.TB, place string, limits store.Limits, first uint64) store.Stream {
 					t.Helper()
 					o := opt

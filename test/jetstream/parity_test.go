@@ -1,0 +1,84 @@
+package jetstream_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// Each replica of a memory stream counts the bytes of a stream without replicas: in its state, against
+// max_bytes and for the account, also after a change of leader and a restart. [J-25]
+func TestMemoryReplicasCountAsMemory(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	publish := func(name string, n int) {
+		for i := range n {
+			m := &nats.Msg{Subject: name, Data: []byte("0123456789")}
+			if i%3 == 0 {
+				m.Header = nats.Header{"Key": {"value"}}
+			}
+			must[*jetstream.PubAck](t)(s.clients[0].PublishMsg(t.Context(), m))
+		}
+	}
+	for _, replicas := range []int{1, 3} {
+		name := fmt.Sprint("R", replicas)
+		s.create(jetstream.StreamConfig{Name: name, Replicas: replicas, Storage: jetstream.MemoryStorage, MaxBytes: 1000}, 0)
+		publish(name, 40)
+	}
+	want := must[*jetstream.StreamInfo](t)(s.describe(s.clients[0], "R1")).State
+	awaitSame := func() {
+		for _, srv := range s.servers {
+			s.await("the same state on each replica", func() error {
+				var page api.Jsz
+				harness.GetJSON(t, srv, "/jsz?acc=A&streams=1", &page)
+				for _, d := range page.Details[0].Streams {
+					if d.Name == "R3" && d.State.Bytes == want.Bytes && d.State.Messages == want.Msgs {
+						return nil
+					}
+				}
+				return fmt.Errorf("want %+v", want)
+			})
+		}
+	}
+	awaitSame()
+	if got := must[*jetstream.AccountInfo](t)(s.clients[0].AccountInfo(t.Context())).Memory; got != 4*want.Bytes {
+		t.Errorf("the account uses %d bytes, want 4 times %d", got, want.Bytes)
+	}
+	for i := range s.servers {
+		s.stop(i)
+		s.start(i)
+		s.awaitHealth(i, "", 200, "ok")
+	}
+	s.holders("R3", 3)
+	awaitSame()
+}
+
+// An acknowledgement from before a reset is confirmed if its message is gone. One whose message is still to
+// come again is not. [J-43]
+func TestLateAckOfAMessageThatIsGone(t *testing.T) {
+	t.Parallel()
+	ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)))
+	s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"}))
+	c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"}))
+	for range 3 {
+		must[*jetstream.PubAck](t)(js.Publish(ctx, "S", nil))
+	}
+	list, nc := fetch(t, c, 3), js.Conn()
+	harness.Request(t, nc, api.Prefix+"CONSUMER.RESET.S.C", "")
+	check(t, s.DeleteMsg(ctx, 2))
+	unconfirmed := harness.Subscribe(t, nc, "unconfirmed")
+	check(t, errors.Join(nc.PublishRequest(list[2].Reply(), "unconfirmed", nil), nc.PublishRequest("$JS.ACK.S.C.1.9.9.0.0", "unconfirmed", nil)))
+	for _, ack := range []string{"+ACK", "+TERM"} {
+		harness.Request(t, nc, list[1].Reply(), ack)
+	}
+	harness.Nothing(t, nc, unconfirmed)
+	if i := must[*jetstream.ConsumerInfo](t)(c.Info(ctx)); i.NumPending != 2 || i.AckFloor.Stream != 0 {
+		t.Errorf("the consumer is at %+v", i)
+	}
+}
