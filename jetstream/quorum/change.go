@@ -17,6 +17,9 @@ import (
 // up, a single change promotes them and removes the others. So the number of copies never drops
 // along the way, and a majority of both the old and the new members agrees to the change.
 //
+// A group that has fewer voters than wanted does not wait for a server that is unreachable or whose
+// learner is silent: it promotes those that have caught up, and removes nobody.
+//
 // A server whose disk has changed counts as a new server, and its former member is removed.
 func (g *Group) Want(servers []string) {
 	if slices.Equal(g.wanted, servers) {
@@ -39,7 +42,7 @@ func (g *Group) changeNextMember() {
 	}
 	var wanted []uint64
 	var promote, remove []uint64
-	absent := false // a wanted server is unreachable and not a member yet
+	absent := false // a wanted server is no voter yet, and does not respond
 	for _, server := range g.wanted {
 		disk, here := g.host.diskOf(server)
 		m := g.members.findOnDisk(server, disk)
@@ -57,10 +60,13 @@ func (g *Group) changeNextMember() {
 			m = &g.members.list[i]
 		}
 		wanted = append(wanted, m.ID)
-		if m.Role&Learner != 0 {
-			if !g.hasLearned(m.ID) {
-				return // it is still learning
-			}
+		switch {
+		case m.Role&Learner == 0:
+		case g.isSilent(m):
+			absent = true
+		case !g.hasLearned(m.ID):
+			return // it is still learning
+		default:
 			promote = append(promote, m.ID)
 		}
 	}
@@ -70,6 +76,7 @@ func (g *Group) changeNextMember() {
 		}
 		return
 	}
+	g.learnerHeard = nil
 	for _, m := range g.members.list {
 		if !slices.Contains(wanted, m.ID) && m.ID != g.id {
 			remove = append(remove, m.ID)
@@ -123,6 +130,27 @@ func (g *Group) hasLearned(id uint64) (ok bool) {
 		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxAhead/4 >= g.last
 	})
 	return ok
+}
+
+// silentTicks is how long a learner may be silent before others are promoted without it. Its server
+// may be up all the same, and unable to open its machine.
+const silentTicks = 10
+
+// isSilent reports whether a learner is unreachable, or has sent nothing for silentTicks. The first
+// call starts its clock.
+func (g *Group) isSilent(m *Member) bool {
+	if _, known := g.learnerHeard[m.ID]; !known {
+		g.noteLearner(m.ID)
+	}
+	return !g.host.reaches(m) || g.host.ticks-g.learnerHeard[m.ID] >= silentTicks
+}
+
+// noteLearner records that a learner was heard just now.
+func (g *Group) noteLearner(id uint64) {
+	if g.learnerHeard == nil {
+		g.learnerHeard = make(map[uint64]int)
+	}
+	g.learnerHeard[id] = g.host.ticks
 }
 
 // addLearner proposes to add a member as a learner.

@@ -35,6 +35,31 @@ func TestOldCopyStaysUntilTheNewOneHasAll(t *testing.T) {
 	w.pass(t, "moved", w.settled)
 }
 
+// A group of one is to be three, and one of the new servers is heard and never responds. The other one becomes a
+// voter without it, whichever comes first, and the silent one follows when it responds.
+func TestGrowthPassesASilentLearner(t *testing.T) {
+	for silent := 1; silent <= 2; silent++ {
+		w := newCluster(t)
+		w.wants[0] = []string{"N1"}
+		w.pass(t, "alone", w.settled)
+		g := w.servers[0].host.Group(groupName(0))
+		w.cut[0][silent] = true
+		w.wants[0] = []string{"N1", "N2", "N3"}
+		ticks := w.pass(t, "two voters", func() bool { return g.members.countVoters() == 2 && !g.members.isJoint() })
+		if ticks > 2*silentTicks {
+			t.Errorf("with N%d silent it took %d ticks", silent+1, ticks)
+		}
+		if err := w.propose(w.servers[0], 0); err != nil {
+			t.Fatal(err)
+		}
+		if w.exchange(t); w.stats.acked != 1 {
+			t.Fatalf("with N%d silent nothing is acknowledged:%s", silent+1, w)
+		}
+		w.cut[0][silent] = false
+		w.pass(t, "three voters", func() bool { return w.settled() && g.members.countVoters() == 3 })
+	}
+}
+
 // A group of three is to be one, and its leader is cut off in the middle of that change. It is a majority of the
 // new members and not of the old ones: it acknowledges nothing before it hears them again.
 func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {

@@ -57,6 +57,8 @@ type Group struct {
 	successor     uint64   // the member that it hands over to
 	handOverTicks int      // ticks left for it
 
+	learnerHeard map[uint64]int // by member: the tick when a learner last sent something
+
 	stateSentAt int    // the tick when a copy was last sent a part of the state
 	shownIndex  uint64 // the index of that state
 

@@ -213,6 +213,8 @@ func (g *Group) receivePart(p *peer, x *part) {
 			return
 		}
 		g.newcomer = Member{ID: x.from, Server: p.name, Disk: p.disk} // this copy has not heard of it yet
+	} else if g.leads && m.Role&Learner != 0 {
+		g.noteLearner(m.ID)
 	}
 	switch x.kind {
 	case partMessage:
