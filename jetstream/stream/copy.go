@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/midge-nats/midge/core"
@@ -22,6 +23,8 @@ import (
 // called on the stream's goroutine.
 type Copy struct {
 	stream *Stream
+
+	current bool // it may answer direct gets while it follows
 
 	// Used while sending the state to another copy.
 	source replica.Source
@@ -117,6 +120,11 @@ func (c *Copy) Redo(index uint64, text []byte) error {
 	if err := c.stream.unlessBroken(func() (err error) { notes, err = c.stream.redo(index, text); return err }); err != nil {
 		return err
 	}
+	if c.current && slices.ContainsFunc(notes, func(n entry.Note) bool { return n.Kind == entry.Config }) {
+		if err := c.AnswerDirect(); err != nil {
+			return err
+		}
+	}
 	return entry.Compare(index, notes, c.stream.Messages)
 }
 
@@ -152,13 +160,24 @@ func (c *Copy) Lead(before ...*core.Subscription) error {
 	s := c.stream
 	s.unsubscribe()
 	s.lead()
-	failed := errors.Join(s.RecoverConsumers(), s.Serve(before...)) // even if it is broken: Follow ends these subscriptions
+	failed := errors.Join(s.adoptLimits(), s.RecoverConsumers(), s.Serve(before...)) // even if it is broken: Follow ends these subscriptions
 	if err := s.unlessBroken(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
 	s.Resume()
 	s.syncOrigins()
 	return nil
+}
+
+// adoptLimits gives the store the limits of the configuration. A follower's store only repeats the
+// leader's removals, and still has the limits that it was opened with.
+func (s *Stream) adoptLimits() error {
+	before := s.Messages.State().Messages
+	err := s.Messages.SetLimits(layout.LimitsOf(s.Config()))
+	if s.Messages.State().Messages != before { // the last leader did not enforce them
+		s.change()
+	}
+	return err
 }
 
 // HandOver calls next, which transfers the leadership, once the others know of everything that was
@@ -186,9 +205,13 @@ func (c *Copy) EachLongPull(f func(reply []byte)) (newer bool) {
 	return newer
 }
 
-// AnswerDirect lets a follower answer direct gets, which it keeps doing when its leader is gone.
+// AnswerDirect lets a follower answer direct gets, which it keeps doing when its leader is gone. From
+// then on it starts and stops as allow_direct changes.
 func (c *Copy) AnswerDirect() error {
 	s := c.stream
+	if c.current = true; !s.isLeading() && !s.Config().AllowDirect {
+		s.unsubscribe()
+	}
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
 	if s.isLeading() || s.stopping.Load() || len(s.subs) > 0 || !s.Config().AllowDirect {
@@ -290,7 +313,7 @@ func (c *Copy) Install(index uint64, part []byte, first bool) (ask []byte, err e
 	s := c.stream
 	if first {
 		s.unsubscribe()
-		c.target, c.begun = replica.Target{}, false
+		c.target, c.begun, c.current = replica.Target{}, false, false
 		s.dedupe = dedupe.IDs{Window: s.dedupe.Window}
 		if err = s.Messages.(*file.Store).BeginImage(); err == nil {
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
