@@ -8,7 +8,6 @@ import (
 	"github.com/midge-nats/midge/internal/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
@@ -53,7 +52,7 @@ func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
 		defer r.adviseStream(q.Name, "CREATED", "create") // which the stream itself may store
 	}
 	// Not under change: the other servers need theirs to make a copy, and may be creating streams too.
-	if m := t.member(s); m != nil && !m.AwaitLeader(peers.Patience) {
+	if m := t.member(s); m != nil && !t.awaitServed(m) {
 		return api.ErrStreamCreate.With(errUnanswered)
 	}
 	a.DidCreate = true

@@ -12,13 +12,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/quorum"
+	"github.com/midge-nats/midge/jetstream/reconcile"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // A replicated stream is open on all servers that have a copy. The copies form a group
 // (jetstream/member), whose leader serves the stream. The list of streams names those servers, and
-// each of them acts on it (followList).
+// each of them acts on it (reconcile.go).
 
 // member returns the Member of a stream, nil for a stream with a single copy.
 func (t *tenant) member(s *stream.Stream) *member.Member {
@@ -55,6 +56,29 @@ func (t *tenant) addCopies(s *stream.Stream, c *api.StreamConfig, servers []stri
 		return api.ErrStreamCreate.With(err)
 	}
 	return nil
+}
+
+// createTimeout bounds the wait for a new stream's other replicas on servers that are only slow.
+const createTimeout = 15 * time.Second
+
+// awaitServed waits until a new replicated stream has a leader, and reports whether it has. It gives up
+// after peers.Patience unless a majority of its servers is online and reports no obstacle.
+func (t *tenant) awaitServed(m *member.Member) bool {
+	sh, k := t.engine.shared.Load(), meta.Key{Account: t.name, Stream: m.Stream.Name}
+	for began := time.Now(); !m.AwaitLeader(quorum.TickInterval) && m.Leadership().Leader == ""; {
+		if time.Since(began) < peers.Patience {
+			continue
+		}
+		l, st := sh.streams.Live(k.Account, k.Stream), sh.site.State()
+		if l == nil || time.Since(began) > createTimeout || !t.engine.isStarted() {
+			return false
+		}
+		able := slices.DeleteFunc(slices.Clone(l.Members), func(server string) bool { return st.Obstacle(server, k) != "" })
+		if 2*len(able) <= len(l.Members) {
+			return false
+		}
+	}
+	return true
 }
 
 // beginGroup founds the group of an open stream with one copy, and returns when the group is on
@@ -102,7 +126,7 @@ func (t *tenant) openMember(s *stream.Stream, group string) (*member.Member, err
 		Ask:        member.AskPeers(sh.peers, func(server string) bool { return sh.site.State().IsPresent(server) }),
 		CanCompare: func() bool { return sh.site.State().CanCompare() },
 		Led:        func() { t.publishElected(s, m) },
-		Ended:      func() { sh.changedStreams.Push(k) },
+		Ended:      func() { sh.reconciler.Add(k) },
 	})
 	if err != nil {
 		return nil, errors.Join(err, t.closeUnstarted(s))
@@ -129,67 +153,6 @@ func (t *tenant) leaveGroup(s *stream.Stream, forget bool) {
 		t.engine.log.Debugf("JetStream stream '%s > %s': %v", t.name, s.Name, err)
 	}
 	t.engine.shared.Load().copies.Remove(m)
-}
-
-// followList brings this server's copy of a stream in line with the list.
-func (sh *sharing) followList(k meta.Key) {
-	l, own := sh.streams.Get(k.Account, k.Stream), sh.engine.opts.ServerName
-	if l == nil || sh.opening.Load() {
-		return
-	}
-	belongs := l.Settings != nil && slices.Contains(l.Members, own)
-	t := sh.engine.tenant(k.Account)
-	if t == nil && belongs && sh.engine.opts.Use != nil {
-		sh.engine.opts.Use(k.Account)
-		t = sh.engine.tenant(k.Account)
-	}
-	if t == nil {
-		return
-	}
-	t.change.Lock()
-	defer t.change.Unlock()
-	if sh.engine.tenant(k.Account) != t || !sh.engine.isStarted() {
-		return // its streams have ended, and are on disk
-	}
-	s := t.stream(k.Stream)
-	if s != nil && l.Settings == nil && l.ID == identity(s) {
-		if err := t.removeStream(s); err != nil {
-			sh.engine.log.Errorf("JetStream stream '%s > %s' was deleted, and cannot be removed: %v", t.name, s.Name, err)
-		}
-		return
-	}
-	m := t.member(s)
-	if l.Settings == nil || l.Group == "" && (m == nil || belongs) || l.Holder == own && sh.regroup.HasWaiting(k) {
-		return
-	}
-	var err error
-	if s == nil && belongs && l.Holder != own {
-		err = sh.regroup.SetAside(k)
-	}
-	if why := t.offlineReason(k.Stream); why != "" && err == nil {
-		if !belongs || why != errTaken.Error() {
-			return
-		}
-		err = t.setAside(k.Stream)
-	}
-	switch {
-	case err != nil:
-	case m != nil && m.Ended() && !m.LeftOut() && !belongs:
-		err = t.removeStream(s)
-	case m != nil && (m.LeftOut() || m.Group() != l.Group):
-		if err = errors.Join(t.closeStream(s), t.setAsideCopy(s)); err == nil && belongs {
-			err = t.openCopy(l, m.IsWrong())
-		}
-	case m != nil:
-		m.Want(l.Members)
-	case s != nil && l.Holder == own && l.ID == identity(s):
-		err = t.growToGroup(s, l)
-	case s == nil && belongs:
-		err = t.openCopy(l, false)
-	}
-	if err != nil {
-		sh.engine.log.Errorf("JetStream stream '%s > %s': copies: %v", k.Account, k.Stream, err)
-	}
 }
 
 // setAside renames a folder that has a stream's name but holds another stream, or another copy,
@@ -222,6 +185,7 @@ func (t *tenant) growToGroup(s *stream.Stream, l *meta.Listing) error {
 		t.engine.log.Warnf("JetStream stream '%s > %s': keep the consumers that are in memory: %v", t.name, s.Name, lost)
 	}
 	if err := t.closeStream(s); err != nil {
+		t.reopenLater(s, err) // or the reconciler would take it for missing
 		return err
 	}
 	next := stream.New(t.streamEnv, l.Settings, s.Created, s.Dir)
@@ -308,10 +272,11 @@ func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 		return errAlone
 	case l == nil:
 		return errNotListed
+	case l.Deletes(identity(s)):
+		t.engine.forgetGroup(s.Group)
+		return t.discardStream(s) // it was deleted meanwhile
 	case l.ID != identity(s):
 		return errTaken
-	case l.Settings == nil:
-		return t.discardStream(s) // it was deleted meanwhile
 	case s.Group != "" && s.Group != l.Group:
 		return t.setAsideCopy(s)
 	case s.Group == "" && l.Holder != t.engine.opts.ServerName:
@@ -336,6 +301,7 @@ func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 	if _, err = m.Restart(); err != nil {
 		return errors.Join(err, t.closeStream(s))
 	}
+	t.engine.shared.Load().reconciler.Add(meta.Key{Account: t.name, Stream: s.Name})
 	return nil
 }
 
@@ -348,13 +314,8 @@ var (
 // reopenInterval is how long to wait before a failed copy is reopened: the disk may be full.
 const reopenInterval = 10 * time.Second
 
-// reopenCopy closes and reopens a copy, which then gets what it lacks from the others.
+// reopenCopy closes and reopens a copy, which then gets what it lacks from the others. change is held.
 func (t *tenant) reopenCopy(s *stream.Stream) {
-	t.change.Lock()
-	defer t.change.Unlock()
-	if t.stream(s.Name) != s {
-		return
-	}
 	_ = t.closeStream(s) // a failed copy does not close cleanly
 	t.reopenLater(s, t.recoverStream(s.Dir))
 }
@@ -380,41 +341,19 @@ func (t *tenant) reopenLater(s *stream.Stream, why error) {
 	})
 }
 
-// maintainCopy does the periodic work for a copy on this server and, if it leads, for its group.
+// maintainCopy does the periodic work for a replica on this server. It leaves to the reconciler
+// whatever may have to wait.
 func (sh *sharing) maintainCopy(m *member.Member) {
 	m.Maintain()
-	lost, failed, leads := m.ShouldReportLost(), m.Failed(), m.Leadership().Leads
-	if !lost && failed == nil && !leads {
-		return // as most copies do, without the cost of looking up account and list
+	k := meta.Key{Account: m.Stream.Env.Account.Name(), Stream: m.Stream.Name}
+	if m.ShouldReportLost() {
+		if t := sh.engine.tenant(k.Account); t != nil {
+			t.publishLost(m)
+		}
 	}
-	s := m.Stream
-	t := sh.engine.tenant(s.Env.Account.Name())
-	if t == nil {
-		return
-	}
-	if lost {
-		t.publishLost(m)
-	}
-	if failed != nil && time.Since(*failed) > reopenInterval {
-		t.reopenCopy(s)
-		return
-	}
-	l := sh.streams.Live(t.name, s.Name)
-	if l == nil || !leads {
-		return
-	}
-	if l.Former != nil && l.Holder != "" || len(l.Members) < l.Settings.Replicas {
-		t.completeCopies(m)
-	}
-	if l.Settings.Replicas > 1 || !slices.Equal(l.Members, []string{sh.engine.opts.ServerName}) || !m.Leadership().Leads || len(m.Copies()) > 0 {
-		return // also where it is alone because its move has only begun
-	}
-	t.change.Lock()
-	defer t.change.Unlock()
-	if t.stream(s.Name) != s || t.listing(s.Name) != l {
-		return
-	}
-	if err := t.shrinkToOne(m, l); err != nil {
-		sh.engine.log.Errorf("JetStream stream '%s > %s': go on with one copy: %v", t.name, s.Name, err)
+	// No event tells of a change in a group's members, so its leader looks each second.
+	who := m.Leadership()
+	if isDueToReopen(m) || who.Leads && (time.Since(who.Since) < 2*upkeepInterval || sh.reconciler.Status(k).State != reconcile.Agreed) {
+		sh.reconciler.Retry(k)
 	}
 }

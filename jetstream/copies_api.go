@@ -41,8 +41,10 @@ func (r *request) isOursAsCopy(l *meta.Listing) (bool, *api.Error) {
 	switch {
 	case m != nil && r.call.typ == "stream_info":
 		return true, nil // as this copy has it
-	case m == nil && r.call.typ == "stream_delete":
-		return true, nil // all its servers are away
+	case m != nil && r.call.typ == "stream_update" && r.shrinksToSurvivor(m, l):
+		return true, nil
+	case r.call.typ == "stream_delete":
+		return true, nil // that takes only the meta group
 	case m == nil:
 		return true, api.ErrStreamOffline
 	}
@@ -112,12 +114,14 @@ func (t *tenant) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	}
 	c.Replicas = sh.site.State().AddLost(t.replicas(m, who.Leader == ""), l)
 	switch learns := func(r *api.Replica) bool { return r.Pending }; {
-	case !who.Leads || l == nil || !t.isMoving(s, l):
+	case !who.Leads && !m.IsHeld() || l == nil || !t.isMoving(s, l):
+		return c
 	case slices.ContainsFunc(c.Replicas, learns):
 		c.Desired = sh.placer.Desired(sh.site.State(), l, "catchup", "waiting for peer to catch up before adding it")
 	default:
 		c.Desired = sh.placer.Desired(sh.site.State(), l, "membership", "waiting for peer set to settle")
 	}
+	c.Desired.Status.Detail = sh.describeDifference(meta.Key{Account: t.name, Stream: s.Name}, l, m.Copies())
 	return c
 }
 

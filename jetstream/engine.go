@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/group"
@@ -51,6 +52,8 @@ type Engine struct {
 	shared  atomic.Pointer[sharing] // nil for a server that shares streams with no other; set by Start
 	standby *standby.Standby
 	life    sync.Mutex // held by Start and Stop
+	// enabling is held while an account gains or loses JetStream, and while files of one without it are removed.
+	enabling sync.Mutex
 
 	interest consumer.Interest // of push consumers
 
@@ -175,8 +178,8 @@ func (e *Engine) Start() error {
 		t.resumeOrigins()
 	}
 	if e.shared.Load() != nil {
-		e.broker.Go("jetstream list", e.shared.Load().upkeep)
 		sh := e.shared.Load()
+		sh.startUpkeep()
 		e.broker.Go("jetstream copies", func() { sh.copies.SaveAll(sh.stop) })
 		e.broker.Go("jetstream regroup", func() { sh.regroup.Run(sh.stop) })
 	}
@@ -219,7 +222,9 @@ func (e *Engine) Stop() {
 	for _, t := range tenants {
 		t.stop()
 	}
+	e.enabling.Lock() // discardStored may be under way
 	e.files.NoteStopped(e.opts.Dir)
+	e.enabling.Unlock()
 	if err := unlock(); err != nil {
 		e.log.Warnf("JetStream release %s: %v", e.opts.Dir, err)
 	}
@@ -232,6 +237,8 @@ func (e *Engine) tenantListLocked() []*tenant {
 // Enable enables JetStream for an account or changes its limits. If there are tiers, they replace
 // limits.
 func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers) error {
+	e.enabling.Lock()
+	defer e.enabling.Unlock()
 	e.mu.Lock()
 	t := e.tenants[acc.Name()]
 	fresh, started := t == nil, e.started
@@ -250,6 +257,7 @@ func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers
 			t.recover()
 		}()
 		t.resumeOrigins()
+		e.reconcileAccount(t.name)
 	}
 	return nil
 }
@@ -266,14 +274,21 @@ func (e *Engine) EnableAll(old *Engine) {
 
 // Disable takes JetStream away from an account. Its streams stay on disk.
 func (e *Engine) Disable(name string) {
+	e.enabling.Lock()
+	defer e.enabling.Unlock()
 	e.mu.Lock()
 	t := e.tenants[name]
 	delete(e.tenants, name)
 	e.mu.Unlock()
 	if t != nil {
 		t.stop()
+		time.AfterFunc(disabledDelay, func() { e.reconcileAccount(name) })
 	}
 }
+
+// disabledDelay is how long the reconciler leaves an account alone that has lost JetStream. If it was
+// deleted, a lookup must not fetch its token from a server that is about to delete it too.
+const disabledDelay = 5 * time.Second
 
 // tenant returns an account's tenant, nil if it has no JetStream.
 func (e *Engine) tenant(name string) *tenant {

@@ -7,9 +7,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/stream"
-	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // Stored lists the accounts that have streams on disk, except those whose names are too long for a
@@ -22,18 +20,17 @@ func (t *tenant) discardStream(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
 	}
-	e := t.engine
-	err := metafile.Rename(e.opts.FS, s.Dir, layout.StreamFile, layout.DeletedFile)
-	if err != nil && !errors.Is(err, vfs.ErrNotExist) { // it has no configuration yet
-		return err
-	}
-	return t.clearFolder(s.Dir)
+	return t.keepForeign(s.Dir, layout.Discard(t.engine.opts.FS, s.Dir))
 }
 
 // clearFolder removes the folder of a deleted or incomplete stream. Files that midge did not create
 // are kept and reported.
 func (t *tenant) clearFolder(dir string) error {
-	err := layout.Clear(t.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile)
+	return t.keepForeign(dir, layout.Clear(t.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
+}
+
+// keepForeign returns the error of clearing a directory, except that files of others are only reported.
+func (t *tenant) keepForeign(dir string, err error) error {
 	if errors.Is(err, layout.ErrForeign) {
 		t.noteForeign(dir, layout.ErrForeign.Error())
 		return nil

@@ -26,6 +26,8 @@ type handover struct {
 	Chosen bool `json:"chosen,omitempty"`
 	// Servers are the servers chosen for the new stream.
 	Servers []string `json:"servers,omitempty"`
+	// Replaces is the ID of a deleted stream of the same name, which the receiver may still have.
+	Replaces string `json:"replaces,omitempty"`
 	// About names the replicated stream whose leader must answer, "" if the subject names it.
 	About string `json:"about,omitempty"`
 	// Again is set if the leader may have received the call already.

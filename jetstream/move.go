@@ -9,7 +9,9 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
+	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
@@ -32,7 +34,22 @@ func (t *tenant) enlistMoved(s *stream.Stream, next *api.StreamConfig) *api.Erro
 	if !slices.Equal(servers, l.Members) {
 		from = &meta.Origin{Members: l.Members, Placement: s.Config().Placement}
 	}
-	return t.enlistOn(s, l, next, servers, from)
+	if err := t.enlistOn(s, l, next, servers, from); err != nil {
+		return err
+	}
+	if m := t.member(s); m != nil && next.Replicas <= 1 && !m.Leadership().Leads { // see shrinksToSurvivor
+		if m.GoOnAlone() != nil || !m.AwaitLeader(peers.Patience) {
+			return api.ErrClusterNotAvail
+		}
+	}
+	return nil
+}
+
+// shrinksToSurvivor reports whether an update asks for one replica of a stream that has two, and has lost
+// the other one. It needs no leader: m has all that was acknowledged.
+func (r *request) shrinksToSurvivor(m *member.Member, l *meta.Listing) bool {
+	var q api.StreamRequest
+	return r.decode(&q) == nil && q.Replicas <= 1 && l.Settings.Replicas <= 2 && m.Survives(l.Members)
 }
 
 // enlistOn records in the list which servers should have a stream.
@@ -237,15 +254,4 @@ func (sh *sharing) forwardToHolders(p *core.Publisher, l *meta.Listing, f *forwa
 			sh.engine.log.Warnf("JetStream: %v", err)
 		}
 	}
-}
-
-// purgeAccount answers ACCOUNT.PURGE. The account need not exist any more. [JC-63]
-func purgeAccount(r *request, a *api.AccountPurgeResponse) *api.Error {
-	name := r.tokens[2]
-	deleted, err := r.engine.shared.Load().list.DeleteAll(name)
-	if err == nil && deleted == 0 && r.engine.findAccount(name) == nil {
-		err = api.ErrNoAccount
-	}
-	a.Initiated = err == nil
-	return err
 }

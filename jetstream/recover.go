@@ -108,7 +108,7 @@ func (t *tenant) recoverStream(dir string) error {
 			return err
 		}
 	}
-	if l := t.listing(meta.Name); meta.Group != "" && (l == nil || l.Group != "" || !slices.Contains(l.Members, e.opts.ServerName)) || l != nil && l.Group != "" && l.ID == identity(s) {
+	if l := t.listing(meta.Name); meta.Group != "" && (l == nil || l.Group != "" || l.Deletes(identity(s)) || !slices.Contains(l.Members, e.opts.ServerName)) || l != nil && l.Group != "" && l.ID == identity(s) {
 		return t.recoverMember(s, l)
 	}
 	s.Group = ""

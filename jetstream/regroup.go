@@ -19,7 +19,8 @@ func (sh *sharing) newRegroup() *regroup.Regrouper {
 	e := sh.engine
 	return regroup.New(regroup.Options{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return sh.site.State() }, Streams: &sh.streams, Peers: sh.peers,
-		Begin: sh.beginFormer, Consumers: e.takeover.Consumers, Attend: sh.followList, Ready: func() bool { return !sh.holdsStreams() },
+		Begin: sh.beginFormer, Consumers: e.takeover.Consumers, Ready: func() bool { return !sh.holdsStreams() },
+		Attend: func(k meta.Key) { sh.reconcileStreams(k.Account, []string{k.Stream}) },
 		Has: func(k meta.Key, last uint64) bool {
 			t := e.tenant(k.Account)
 			return t != nil && t.member(t.stream(k.Stream)).HasAll(last)
@@ -76,14 +77,12 @@ func (sh *sharing) beginFormer(b *regroup.Beginning) error {
 
 // completeCopies gives the copies that a stream lacks to servers that have come since; this server
 // leads it. Of a former cluster's stream it notes that nobody begins the group again, once a second
-// copy has everything. [JC-37]
-func (t *tenant) completeCopies(m *member.Member) {
-	t.change.Lock()
-	defer t.change.Unlock()
-	sh, l := t.engine.shared.Load(), t.listing(m.Stream.Name)
-	if l == nil || l.Settings == nil || l.Group != m.Group() {
+// copy has everything. change is held. [JC-37]
+func (t *tenant) completeCopies(m *member.Member, l *meta.Listing) {
+	if l.Group != m.Group() {
 		return
 	}
+	sh := t.engine.shared.Load()
 	entry := *l.Stream
 	if len(l.Members) < l.Settings.Replicas {
 		if servers, err := sh.placer.PlaceWithout(sh.site.State(), l, func(string) bool { return false }); err == nil {

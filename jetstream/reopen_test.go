@@ -29,7 +29,9 @@ func TestReopenOnFullDisk(t *testing.T) {
 		tenant := b.engine.tenantList()[0]
 		fail := func() {
 			full.Store(true)
+			tenant.change.Lock()
 			tenant.reopenCopy(tenant.stream("S"))
+			tenant.change.Unlock()
 			if tenant.stream("S") != nil || tenant.offlineReason("S") == "" {
 				t.Fatal("the stream is opened on a full disk")
 			}

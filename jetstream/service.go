@@ -207,7 +207,7 @@ func (r *request) serve() {
 		return
 	}
 	r.call = c
-	if c.system && (r.account != r.engine.system || r.engine.shared.Load() == nil) {
+	if c.system && (r.account != r.engine.system || r.engine.shared.Load() == nil && c.typ != "account_purge") {
 		return
 	}
 	a := c.make()

@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"errors"
-	"maps"
 	"path"
 	"slices"
 	"sync/atomic"
@@ -10,13 +9,13 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/group"
-	"github.com/midge-nats/midge/internal/queue"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/peers"
+	"github.com/midge-nats/midge/jetstream/reconcile"
 	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/regroup"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -29,22 +28,24 @@ import (
 
 // sharing is this server's part in that.
 type sharing struct {
-	engine         *Engine
-	site           *cluster.Site
-	streams        meta.Directory
-	peers          *peers.Peers
-	changedStreams *queue.Queue[meta.Key] // streams whose copies here may have to change
-	copies         member.Registry
-	placer         cluster.Placer
-	list           *registrar.Registrar
-	regroup        *regroup.Regrouper
-	handled        callqueue.Handled
-	repeater       *callqueue.Repeater
-	work           func(r *request)                      // answers a call; a field, since the calls use it
-	serve          func(p *core.Publisher, f *forwarded) // the same for one that is handed over
+	engine     *Engine
+	site       *cluster.Site
+	streams    meta.Directory
+	peers      *peers.Peers
+	reconciler reconcile.Loop
+	copies     member.Registry
+	placer     cluster.Placer
+	list       *registrar.Registrar
+	regroup    *regroup.Regrouper
+	handled    callqueue.Handled
+	repeater   *callqueue.Repeater
+	work       func(r *request)                      // answers a call; a field, since the calls use it
+	serve      func(p *core.Publisher, f *forwarded) // the same for one that is handed over
 
 	workers group.Group
 	stop    chan struct{}
+
+	obstacles atomic.Pointer[[]cluster.Obstacle] // for the next announcement
 
 	elsewhere  peers.StoredElsewhere
 	held       atomic.Bool  // see holdsStreams
@@ -67,8 +68,9 @@ func (e *Engine) startSharing() error {
 	if !e.sharesStreams() {
 		return nil
 	}
-	sh := &sharing{engine: e, changedStreams: queue.New[meta.Key](1 << 20), stop: make(chan struct{})}
+	sh := &sharing{engine: e, stop: make(chan struct{})}
 	sh.streams.Warn, sh.work, sh.serve = e.log.Errorf, (*request).handle, e.serveForwarded
+	sh.reconciler.Go, sh.reconciler.Reconcile = e.broker.Go, sh.reconcileStreams
 	sh.peers = peers.New(peers.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Answer: sh.answerCall})
 	sh.regroup, sh.repeater = sh.newRegroup(), &callqueue.Repeater{Broker: e.broker, System: e.system, Stop: sh.stop}
 	var err error
@@ -87,15 +89,14 @@ func (e *Engine) startSharing() error {
 			if !s.Deleted.IsZero() {
 				sh.placer.Forget(k)
 			}
-			if !s.Deleted.IsZero() || s.Group != "" || sh.isInMemory(k) {
-				sh.changedStreams.Push(k)
-			}
+			sh.reconciler.Add(k)
 		},
 	})
 	if err != nil {
 		return err
 	}
 	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Handled: &sh.handled, Log: e.log, Blocks: sh.regroup.BlocksStream, Admit: e.admitListed}
+	sh.placer.Recall(sh.site)
 	e.shared.Store(sh)
 	sh.leaderSeen.Store(time.Now().UnixNano())
 	if leader := e.standby.Former(); leader != "" || !sh.site.CameWithList() && !sh.site.State().Usable {
@@ -111,6 +112,7 @@ func (e *Engine) startSharing() error {
 
 // leaveServers hands over the list and leaves the others. No calls are sent afterwards.
 func (sh *sharing) leaveServers() {
+	sh.reconciler.Stop()
 	if err := sh.site.Close(); err != nil {
 		sh.engine.log.Errorf("JetStream: close the list of streams: %v", err)
 	}
@@ -131,6 +133,9 @@ func (sh *sharing) describePlace() cluster.Place {
 	}
 	p.Full = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
 	p.Led, p.Waiting = sh.copies.CountLed(), sh.regroup.CountWaiting()
+	if list := sh.obstacles.Load(); list != nil {
+		p.Obstacles = *list
+	}
 	return p
 }
 
@@ -186,52 +191,49 @@ func (t *tenant) enlist(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	return sh.list.Enlist(t.name, &entry, c, offered)
 }
 
-// offerInterval is how often a server checks that the list has all its streams.
-const offerInterval = time.Second
+// upkeepInterval is how often a server does its periodic work for the cluster.
+const upkeepInterval = time.Second
 
-// upkeep offers this server's streams to the list, and removes those that were deleted while this
-// server was away.
+// startUpkeep starts the background work, once the streams on disk are open.
+func (sh *sharing) startUpkeep() {
+	sh.reconciler.Start()
+	sh.workers.Go("jetstream cluster upkeep", sh.upkeep)
+	sh.engine.broker.Go("jetstream offers", func() { group.Every(upkeepInterval, sh.stop, sh.offerStreams) })
+}
+
+// upkeep does the periodic work for all accounts, so it must not wait for one of them, or for another server.
 func (sh *sharing) upkeep() {
-	tick := time.NewTicker(offerInterval)
-	defer tick.Stop()
-	var changed []meta.Key
-	ended := make(map[meta.Key]bool) // streams in memory that may have ended with this server
-	for {
-		select {
-		case <-tick.C:
-			stored := make(map[string]peers.Stored)
-			for _, t := range sh.engine.tenantList() {
-				t.used.Report(stored, t.name, t.accounting().Tiers)
-			}
-			sh.placer.Remember(sh.site.State())
-			sh.elsewhere.Publish(sh.peers, stored)
-			sh.engine.listProblems() // notes when there was a leader
-			for _, m := range sh.copies.All() {
-				sh.maintainCopy(m)
-			}
-			if sh.draining.Load() {
-				sh.handOverAll() // an election may have chosen it again
-			}
-			if st := sh.site.State(); st.Usable && st.Leader != "" {
-				if !sh.caughtUp.Load() && st.CaughtUp && !sh.opening.Load() && sh.changedStreams.Len() == 0 { // only here are all copies known to be open
-					sh.caughtUp.Store(!slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }))
-				}
-				if !sh.allListed.Swap(true) {
-					sh.engine.eachStream(sh.offerStream)
-				}
-				maps.DeleteFunc(ended, func(k meta.Key, _ bool) bool { return sh.renewInMemory(k) })
-			}
-		case <-sh.changedStreams.Ready():
-			changed = sh.changedStreams.PopAll(changed)
-			for _, k := range changed {
-				sh.followList(k)
-				if sh.isInMemory(k) {
-					ended[k] = true
-				}
-			}
-		case <-sh.stop:
-			return
+	wasCurrent := false
+	group.Every(upkeepInterval, sh.stop, func() {
+		stored := make(map[string]peers.Stored)
+		for _, t := range sh.engine.tenantList() {
+			t.used.Report(stored, t.name, t.accounting().Tiers)
 		}
+		sh.elsewhere.Publish(sh.peers, stored)
+		sh.obstacles.Store(new(sh.listObstacles()))
+		sh.engine.listProblems() // notes when there was a leader
+		for _, m := range sh.copies.All() {
+			sh.maintainCopy(m)
+		}
+		if sh.draining.Load() {
+			sh.handOverAll() // an election may have chosen it again
+		}
+		current := sh.isMetaCurrent()
+		if current && !wasCurrent {
+			sh.retryPending()
+		}
+		wasCurrent = current
+		if current && !sh.caughtUp.Load() && !sh.opening.Load() && sh.reconciler.IsSettled() { // only here are all copies known to be open
+			sh.caughtUp.Store(!slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }))
+		}
+		sh.placer.Remember(sh.site)
+	})
+}
+
+// offerStreams offers the streams of this server that the meta group lacks.
+func (sh *sharing) offerStreams() {
+	if st := sh.site.State(); st.Usable && st.Leader != "" && !sh.allListed.Swap(true) {
+		sh.engine.eachStream(sh.offerStream)
 	}
 }
 
@@ -243,7 +245,7 @@ func (sh *sharing) offerStream(s *stream.Stream) {
 	if l := sh.streams.Get(account, s.Name); t == nil || l != nil && l.ID == identity(s) && (l.Settings == nil || l.Group != "" || slices.Contains(l.Members, sh.engine.opts.ServerName)) {
 		if t != nil && l.Settings == nil {
 			sh.allListed.Store(false)
-			sh.followList(meta.Key{Account: account, Stream: s.Name}) // the account was not in use before
+			sh.reconciler.Retry(meta.Key{Account: account, Stream: s.Name}) // the account was not in use before
 		}
 		return
 	}
@@ -264,34 +266,18 @@ func (sh *sharing) offerStream(s *stream.Stream) {
 	t.takeOffline(s.Name, errors.Join(errTaken, t.closeStream(s)))
 }
 
-// isInMemory reports whether the list has a stream as being on this server, in memory only.
-func (sh *sharing) isInMemory(k meta.Key) bool {
-	l := sh.streams.Live(k.Account, k.Stream)
-	return l != nil && l.Group == "" && l.Settings.Storage == api.MemoryStorage && slices.Contains(l.Members, sh.engine.opts.ServerName)
-}
-
 // renewInMemory recreates, empty, a memory stream that was lost when this server stopped: its name
 // would stay taken otherwise. A stream with interest retention is deleted instead, since its consumers
-// are lost too and what is published without them would be dropped. It reports whether it is finished.
-func (sh *sharing) renewInMemory(k meta.Key) bool {
-	t := sh.engine.tenant(k.Account)
-	if t == nil || sh.holdsStreams() {
-		return false
-	}
-	t.change.Lock()
-	defer t.change.Unlock()
-	if !sh.isInMemory(k) || t.stream(k.Stream) != nil || t.offlineReason(k.Stream) != "" {
-		return true // it had copies on disk, or is being moved
-	}
-	l := sh.streams.Live(k.Account, k.Stream)
-	err := sh.list.Unlist(k.Account, k.Stream, l.ID, "")
+// are lost too and what is published without them would be dropped. change is held.
+func (t *tenant) renewInMemory(l *meta.Listing) error {
+	err := t.engine.shared.Load().list.Unlist(t.name, l.Settings.Name, l.ID, "")
 	if err == nil && l.Settings.Retention != api.InterestRetention {
 		_, err = t.addStream(l.Settings, nil)
 	}
 	if err != nil {
-		sh.engine.log.Warnf("JetStream stream '%s > %s' was in memory and is not there any more: %v", k.Account, k.Stream, err)
+		return err
 	}
-	return err == nil || !sh.isInMemory(k)
+	return nil // not a nil *api.Error
 }
 
 // findConflict returns why a stream of this server must not be served beside those that are in the
@@ -351,8 +337,9 @@ func (sh *sharing) serveHeldStreams(leader string) {
 	}
 	sh.opening.Store(false)
 	for k := range sh.streams.All() {
-		sh.changedStreams.Push(k)
+		sh.reconciler.Add(k)
 	}
+	sh.retryPending()
 }
 
 // closeStream ends a stream and leaves all of it on disk.

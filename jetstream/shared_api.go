@@ -149,6 +149,7 @@ func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Er
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	sh := r.engine.shared.Load()
 	if sh == nil || r.Chosen || r.About != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
+		r.tenant.awaitDeleted(c.Name, r.Replaces)
 		return false, nil // also where it is refused anyway
 	}
 	l, own := sh.streams.Live(r.tenant.name, c.Name), r.engine.opts.ServerName
@@ -167,10 +168,25 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 			return true, err
 		}
 	}
+	if old := sh.streams.Get(r.tenant.name, c.Name); old != nil && old.Settings == nil {
+		r.Replaces = old.ID
+	}
 	if r.Servers[0] == own {
+		r.tenant.awaitDeleted(c.Name, r.Replaces)
 		return false, nil
 	}
-	return true, r.forward(r.Servers[0], handover{Chosen: true, Servers: r.Servers})
+	return true, r.forward(r.Servers[0], handover{Chosen: true, Servers: r.Servers, Replaces: r.Replaces})
+}
+
+// awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none.
+// A request that uses the name again would take that stream for its own.
+func (t *tenant) awaitDeleted(name, id string) {
+	for deadline := time.Now().Add(peers.Patience); id != "" && time.Now().Before(deadline); {
+		s, l := t.stream(name), t.listing(name)
+		if (s == nil || identity(s) != id) && (l == nil || l.ID != id || l.Settings == nil) || !t.pause(time.Millisecond) {
+			return
+		}
+	}
 }
 
 // deleteUnreachable deletes a stream that is only in the list: its server is away, and removes it on

@@ -7,6 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/reconcile"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -44,7 +45,12 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	st := sh.site.State()
 	if st.Usable && st.Leader != "" {
 		sh.leaderSeen.Store(time.Now().UnixNano())
-		isOpen := func(k meta.Key) bool { t := e.tenant(k.Account); return t != nil && t.stream(k.Stream) != nil }
+		isOpen := func(k meta.Key) bool {
+			if t := e.tenant(k.Account); t != nil {
+				return t.stream(k.Stream) != nil
+			}
+			return sh.reconciler.Status(k).State == reconcile.Waiting // for an account that may never come
+		}
 		if sh.opening.Load() || !sh.caughtUp.Load() && (!st.CaughtUp || sh.streams.LacksCopy(e.opts.ServerName, isOpen)) {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
 		}

@@ -190,12 +190,24 @@ func (s *Server) useStoredAccounts() {
 	if s.operators == nil || e == nil || s.isStandby() {
 		return
 	}
-	s.broker.Go("accounts with streams", func() {
-		for _, name := range e.Stored() {
-			s.useAccount(name)
-		}
-	})
+	stored := e.Stored()
+	names := make(chan string, len(stored))
+	for _, name := range stored {
+		names <- name
+	}
+	close(names)
+	for range min(len(stored), accountLoaders) {
+		s.broker.Go("accounts with streams", func() {
+			for name := range names {
+				s.useAccount(name)
+			}
+		})
+	}
 }
+
+// accountLoaders is how many stored accounts are loaded at once. One that was deleted takes the
+// resolver's whole timeout.
+const accountLoaders = 16
 
 // useAccount loads an account that has streams here: its clients may be connected to
 // other servers.

@@ -99,6 +99,7 @@ var graph = []layer{
 	{packages: []string{"jetstream/reserve"}, may: []string{"core", "jetstream/vfs"}},
 	{packages: []string{"jetstream/cluster"}, may: []string{"jetstream/api", "jetstream/vfs", "internal/group", "internal/queue", "internal/token", "jetstream/journal", "jetstream/meta", "jetstream/quorum", "jetstream/store/..."}},
 	{packages: []string{"jetstream/registrar"}, may: []string{"jetstream/api", "jetstream/callqueue", "jetstream/cluster", "jetstream/meta", "jetstream/peers", "jetstream/quorum"}},
+	{packages: []string{"jetstream/reconcile"}, may: []string{"jetstream/api", "jetstream/meta"}},
 	{packages: []string{"jetstream/clock"}, may: []string{"jetstream/store"}},
 	{packages: []string{"jetstream/callqueue"}, may: []string{"core", "protocol"}},
 	{packages: []string{"jetstream/advisory"}, may: []string{"core", "jetstream/api", nuid}},

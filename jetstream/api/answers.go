@@ -90,6 +90,8 @@ type Peer struct {
 type DesiredStatus struct {
 	Type        string `json:"type"`
 	Description string `json:"description"`
+	// Detail names each server that differs from the assignment, and why. nats-server has no such field.
+	Detail string `json:"detail,omitempty"`
 }
 
 // SourceInfo is how far a mirror or source is.

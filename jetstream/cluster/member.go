@@ -53,6 +53,15 @@ type Place struct {
 	Full bool `json:"full,omitempty"`
 	// Draining is set in lame duck mode: it is given no copies, and nothing to lead.
 	Draining bool `json:"draining,omitempty"`
+	// Obstacles are some of the reasons why it lacks replicas that are assigned to it.
+	Obstacles []Obstacle `json:"obstacles,omitempty"`
+}
+
+// Obstacle is why a server lacks the replica of a stream or, if Stream is "", those of an account.
+type Obstacle struct {
+	Account string `json:"account"`
+	Stream  string `json:"stream,omitempty"`
+	Why     string `json:"why"`
 }
 
 // silence is how long a server may be silent before it counts as gone.

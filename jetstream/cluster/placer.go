@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +18,8 @@ type Placer struct {
 	mu     sync.Mutex // guards the fields below
 	placed map[meta.Key]placement
 	known  map[string]Place // by server, as last announced
+
+	saved map[string]Place // owned by the caller of Remember
 }
 
 // placement is where a stream is being created.
@@ -103,7 +104,7 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	p.rememberLocked(st)
 	for server, place := range p.known {
-		if !st.IsPresent(server) {
+		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
 			s := place.toServer(server)
 			s.Gone = true
 			list = append(list, s)
@@ -233,15 +234,31 @@ func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server str
 }
 
 // PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks
-// keeps its leader's copy. [JC-33] [JC-38]
+// keeps its leader's copy. Otherwise servers that are away are chosen if there are too few others, as
+// for a new stream. [JC-33] [JC-38]
 func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: l.Members}
 	servers := p.Candidates(st)
 	if next.Replicas < l.Settings.Replicas {
 		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(l.Members, x.Name) })
 		r.Keeps = leader
+		return meta.Place(servers, r)
 	}
-	return meta.Place(servers, r)
+	chosen, refused := meta.Place(servers, r)
+	if refused == nil {
+		return chosen, nil
+	}
+	p.mu.Lock()
+	servers = append(servers, p.listAbsentLocked(st)...)
+	p.mu.Unlock()
+	chosen, err := meta.Place(servers, r)
+	if err != nil {
+		return nil, err
+	}
+	if away := len(slices.DeleteFunc(slices.Clone(chosen), st.IsPresent)); 2*away >= len(chosen) {
+		return nil, refused // with the members that are away, there would be no majority
+	}
+	return chosen, nil
 }
 
 // PlaceMoved returns the servers for a stream that the system account moves off a server. They are
@@ -258,23 +275,6 @@ func (p *Placer) PlaceMoved(st *State, l *meta.Listing, q *api.MoveRequest) ([]s
 		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.Suits("", x.Tags, &api.Placement{Tags: q.Tags})
 	})
 	return meta.Place(servers, &meta.Request{Config: l.Settings, Cluster: p.ClusterOf(st, l.Members), Has: stay})
-}
-
-// Remember records where the servers are, so that it is still known when they are away.
-func (p *Placer) Remember(st *State) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.rememberLocked(st)
-}
-
-func (p *Placer) rememberLocked(st *State) {
-	if p.known == nil {
-		p.known = make(map[string]Place)
-	}
-	maps.DeleteFunc(p.known, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
-	for _, m := range st.Present {
-		p.known[m.Server] = m.Place
-	}
 }
 
 // ClusterOf returns the cluster of the servers that have a stream, "" if none of them was heard.

@@ -75,6 +75,20 @@ func (s *State) AddLost(replicas []*api.Replica, l *meta.Listing) []*api.Replica
 	return replicas
 }
 
+// Obstacle returns what keeps a server from having a stream's replica, "" if nothing is known.
+func (s *State) Obstacle(server string, k meta.Key) string {
+	m := s.findPresent(server)
+	if m == nil {
+		return "the server is offline"
+	}
+	for _, o := range m.Place.Obstacles {
+		if o.Account == k.Account && (o.Stream == "" || o.Stream == k.Stream) {
+			return o.Why
+		}
+	}
+	return ""
+}
+
 // Desired returns where the copies of a stream should be, and what the change is waiting for. [JC-14]
 func (p *Placer) Desired(st *State, l *meta.Listing, typ, text string) *api.Desired {
 	d := l.Desired(PeerID, typ, text)

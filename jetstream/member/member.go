@@ -72,6 +72,9 @@ type Member struct {
 	// fetched counts the reads that other copies have answered since the last log line about them.
 	fetched atomic.Int64
 
+	told  atomic.Pointer[[]string]  // see Wanted
+	alone atomic.Pointer[time.Time] // see AloneFor
+
 	// differs is how the copy differed from its leader's when they were compared last, nil if it did not;
 	// wrong is set if it must be replaced.
 	differs atomic.Pointer[difference]
@@ -173,10 +176,33 @@ func (m *Member) FindGroup() {
 
 // Want sets which servers shall have a copy.
 func (m *Member) Want(servers []string) {
+	m.told.Store(&servers)
 	m.opt.Groups.Enqueue(func() {
 		m.wanted = servers
 		m.passWanted()
 	})
+}
+
+// Wanted returns the servers of the last call of Want.
+func (m *Member) Wanted() []string {
+	if servers := m.told.Load(); servers != nil {
+		return *servers
+	}
+	return nil
+}
+
+// AloneFor returns for how long its callers have found no other members. others is the result of Copies.
+func (m *Member) AloneFor(others []quorum.Copy) time.Duration {
+	since := m.alone.Load()
+	switch {
+	case len(others) > 0:
+		m.alone.Store(nil)
+	case since == nil:
+		m.alone.Store(new(time.Now()))
+	default:
+		return time.Since(*since)
+	}
+	return 0
 }
 
 func (m *Member) passWanted() {
@@ -381,6 +407,9 @@ func (m *Member) beginAnswering(led bool) {
 	m.answering.Store(true)
 	m.runInTurn(false, m.copy.AnswerDirect)
 }
+
+// IsHeld reports whether this replica leads its group, and waits for a second one before it serves.
+func (m *Member) IsHeld() bool { return m.held.Load() }
 
 // ServeHeld starts serving the stream if that was held back and no longer needs to be.
 func (m *Member) ServeHeld() {

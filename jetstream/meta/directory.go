@@ -23,6 +23,13 @@ type Directory struct {
 type Listing struct {
 	*Stream
 	Settings *api.StreamConfig // nil for one that was deleted
+	// Replaces is the ID of the deleted stream that had the name before, if this server saw that deletion.
+	Replaces string
+}
+
+// Deletes reports whether the stream with an ID is known to be deleted: only then may its data go.
+func (l *Listing) Deletes(id string) bool {
+	return l.Settings == nil && l.ID == id || l.Replaces != "" && l.Replaces == id
 }
 
 // Note records a change that was agreed on.
@@ -41,6 +48,11 @@ func (d *Directory) Note(k Key, s *Stream) {
 	}
 	if d.accounts[k.Account] == nil {
 		d.accounts[k.Account] = make(map[string]*Listing)
+	}
+	if old := d.accounts[k.Account][k.Stream]; old != nil && old.ID == s.ID {
+		l.Replaces = old.Replaces
+	} else if old != nil && old.Settings == nil {
+		l.Replaces = old.ID
 	}
 	d.accounts[k.Account][k.Stream] = l
 }

@@ -64,6 +64,13 @@ func (h *Host) Rescue(name string) error {
 	return nil
 }
 
+// Survives reports whether the group has two members, both voters, and the other one is lost. A majority
+// of two is both, so this member has every committed entry, and a Rescue loses nothing.
+func (g *Group) Survives() bool {
+	list := g.members.list
+	return len(list) == 2 && list[0].Role == Voter && list[1].Role == Voter && g.doubt == nil && g.checkRescue() == nil
+}
+
 // checkRescue returns why the group must not be rescued by this member, nil if it may.
 func (g *Group) checkRescue() error {
 	if leader := g.node.BasicStatus().Lead; g.err != nil || leader != 0 {

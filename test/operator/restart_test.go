@@ -1,14 +1,19 @@
 package operator_test
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -97,5 +102,46 @@ func TestRestartWithAReplicatedStream(t *testing.T) {
 			harness.GetJSON(t, c.servers[2], "/jsz", &page)
 			return page.Messages == 1
 		})
+	}
+}
+
+// An account is deleted, and its streams are not. A server that restarts becomes healthy, names them, and
+// serves other accounts. Purging the account removes its files from all servers.
+func TestStreamsOfADeletedAccount(t *testing.T) {
+	r := newRealm(t)
+	gone := newKey(t, nkeys.CreateAccount)
+	c := startStreamCluster(t, r, r.app, gone)
+	for i := range 3 {
+		c.addStream(gone, fmt.Sprint("S", i))
+	}
+	asSystem, _ := user(t, r.system, nil)
+	sys := harness.Connect(t, c.servers[0], asSystem)
+	order := jwt.NewGenericClaims(r.operator.public)
+	order.Data["accounts"] = []string{gone.public}
+	request(t, sys, "$SYS.REQ.CLAIMS.DELETE", encode(t, order, r.operator))
+	awaitGone := func(name string) {
+		t.Helper()
+		harness.Within(t, 30*time.Second, name+" is gone", func() bool {
+			_, err := os.Stat(name)
+			return errors.Is(err, fs.ErrNotExist)
+		})
+	}
+	for _, dir := range c.tokens {
+		awaitGone(filepath.Join(dir, gone.public+".jwt"))
+	}
+	c.preload = c.preload[:2]
+	c.servers[2].Stop(t)
+	c.start(2)
+	c.addStream(r.app, "ORDERS")
+	c.awaitHealthy(2)
+	if _, body := harness.Get(t, c.servers[2], "/healthz?details=true"); strings.Count(string(body), "its account is unknown") != 3 {
+		t.Errorf("health: %s", body)
+	}
+	harness.Until(t, "the purge is initiated", func() bool {
+		m, err := sys.Request("$JS.API.ACCOUNT.PURGE."+gone.public, nil, 5*time.Second)
+		return err == nil && strings.Contains(string(m.Data), `"initiated":true`)
+	})
+	for _, dir := range c.stores {
+		awaitGone(filepath.Join(dir, "jetstream", gone.public))
 	}
 }

@@ -75,7 +75,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 8, what: "a deletion counts for every stream of that name",
-		file: "jetstream/copies.go", old: "l.Settings == nil && l.ID == identity(s)", new: "l.Settings == nil",
+		file: "jetstream/meta/directory.go", old: "l.Settings == nil && l.ID == id", new: "l.Settings == nil",
 		pkg: "test/jetstream", test: "TestDeletionIsForOneStreamOnly", says: `the first stream was deleted too`,
 	},
 	{

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+)
+
+// placesName is the file with the last Place of each member of the meta group. Without it, a server that
+// restarts while another one is away could not assign replicas to that one.
+const placesName = "places"
+
+// Recall reads the places that Remember has saved. Call it before any other method. The file is only
+// a hint, so one that is missing or damaged is ignored.
+func (p *Placer) Recall(s *Site) {
+	m, err := metafile.Read(s.opt.Store.FS, s.opt.Store.Dir, placesName)
+	var known map[string]Place
+	if err != nil || json.Unmarshal(m.Data, &known) != nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.known, p.saved = known, maps.Clone(known)
+}
+
+// Remember records where the servers are, so that it is still known when they are away, and saves
+// that when it changes. One goroutine calls it.
+func (p *Placer) Remember(s *Site) {
+	p.mu.Lock()
+	p.rememberLocked(s.State())
+	known := maps.Clone(p.known)
+	p.mu.Unlock()
+	if maps.EqualFunc(known, p.saved, isSamePlace) {
+		return
+	}
+	text, err := json.Marshal(known)
+	if err == nil {
+		err = metafile.WriteHint(s.opt.Store.FS, s.opt.Store.Dir, placesName, text)
+	}
+	if err == nil { // else with the next call
+		p.saved = known
+	}
+}
+
+// isSamePlace ignores what changes all the time, such as the free space.
+func isSamePlace(a, b Place) bool {
+	return a.Cluster == b.Cluster && a.UniqueTag == b.UniqueTag && slices.Equal(a.Tags, b.Tags)
+}
+
+func (p *Placer) rememberLocked(st *State) {
+	if p.known == nil {
+		p.known = make(map[string]Place)
+	}
+	if st.CaughtUp { // until then Members may be those of long ago
+		maps.DeleteFunc(p.known, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
+	}
+	for _, m := range st.Present {
+		m.Place.Obstacles = nil
+		p.known[m.Server] = m.Place
+	}
+}

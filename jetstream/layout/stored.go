@@ -1,0 +1,50 @@
+package layout
+
+import (
+	"cmp"
+	"errors"
+	"path"
+
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// Stored is a stream on disk, as far as its configuration tells.
+type Stored struct {
+	Name, Dir string
+	ID        string // see Identity
+	Group     string // "" if it is not replicated
+}
+
+// ListStored returns the streams of an account. root has the directories of all accounts.
+func ListStored(fs vfs.FS, root, account string) (list []Stored) {
+	accounts, _ := fs.List(root) // there may be none
+	dir := path.Join(root, AccountFolder(accounts, account))
+	names, _ := fs.List(dir)
+	for _, name := range names {
+		if s, ok := ReadStored(fs, path.Join(dir, name), account); ok {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// ReadStored returns the stream in a directory. It returns false for a directory whose configuration
+// cannot be read, and for one that was quarantined or that somebody has copied.
+func ReadStored(fs vfs.FS, dir, account string) (s Stored, ok bool) {
+	m, _, err := ReadPlaced(fs, dir)
+	if err != nil || cmp.Or(m.Folder, m.Name) != path.Base(dir) {
+		return s, false
+	}
+	return Stored{Name: m.Name, Dir: dir, ID: Identity(account, m.Name, m.Created), Group: m.Group}, true
+}
+
+// Discard removes the files of a stream whose store is closed. A crash leaves either the whole stream
+// or HoldsRemains. Files of others stay, and are an ErrForeign.
+func Discard(fs vfs.FS, dir string) error {
+	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) { // it has no configuration yet
+		return err
+	}
+	return Clear(fs, dir, RestoringFile, DeletedFile)
+}

@@ -1,0 +1,92 @@
+package jetstream
+
+import (
+	"errors"
+	"path"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/stream"
+)
+
+// purgeAccount answers ACCOUNT.PURGE. The account need not exist any more. In a cluster each server
+// removes its files when it reconciles the deletions. [JC-63]
+func purgeAccount(r *request, a *api.AccountPurgeResponse) (err *api.Error) {
+	name, deleted := r.tokens[2], 0
+	if sh := r.engine.shared.Load(); sh != nil {
+		deleted, err = sh.list.DeleteAll(name)
+	} else if n, failed := r.engine.purgeHere(name); failed != nil {
+		err = api.ErrStreamDelete.With(failed)
+	} else {
+		deleted = n
+	}
+	if err == nil && deleted == 0 && r.engine.findAccount(name) == nil {
+		err = api.ErrNoAccount
+	}
+	a.Initiated = err == nil
+	return err
+}
+
+// purgeHere deletes the streams of an account on a server that is in no cluster, and returns how many
+// there were.
+func (e *Engine) purgeHere(account string) (deleted int, err error) {
+	for _, s := range layout.ListStored(e.opts.FS, e.dir(), account) {
+		done, err := e.discardStored(account, &s)
+		if err != nil {
+			return deleted, err
+		}
+		if !done {
+			break // the account has JetStream
+		}
+		deleted++
+	}
+	t := e.tenant(account)
+	if t == nil {
+		return deleted, nil
+	}
+	t.change.Lock()
+	defer t.change.Unlock()
+	for _, s := range t.list() {
+		err = errors.Join(err, t.removeStream(s))
+		deleted++
+	}
+	for _, s := range layout.ListStored(e.opts.FS, e.dir(), account) {
+		if name := path.Base(s.Dir); t.offlineReason(name) != "" {
+			failed := t.discardStream(&stream.Stream{Dir: s.Dir})
+			if err = errors.Join(err, failed); failed == nil {
+				t.endOffline(name)
+			}
+			deleted++
+		}
+	}
+	return deleted, err
+}
+
+// discardStored removes the files of a stream whose account has no JetStream on this server, and the
+// account's directory with the last one. It returns false, and does nothing, if the account has
+// JetStream: the stream may be open then.
+func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err error) {
+	e.enabling.Lock()
+	defer e.enabling.Unlock()
+	if e.tenant(account) != nil || !e.isStarted() {
+		return false, nil
+	}
+	if now, ok := layout.ReadStored(e.opts.FS, s.Dir, account); !ok || now != *s {
+		return true, nil // the account was in use since s was read
+	}
+	e.forgetGroup(s.Group)
+	if err := layout.Discard(e.opts.FS, s.Dir); errors.Is(err, layout.ErrForeign) {
+		e.log.Warnf("JetStream account %q: %v and is left alone", account, err)
+	} else if err != nil {
+		return false, err
+	}
+	_ = e.opts.FS.Remove(path.Dir(s.Dir)) // fails unless it is empty
+	return true, nil
+}
+
+// forgetGroup frees what the journal has of a deleted stream's group, which is not open.
+func (e *Engine) forgetGroup(group string) {
+	if sh := e.shared.Load(); sh != nil && group != "" {
+		_ = sh.site.Call(func() { sh.site.Host().Forget(group) }) // fails only at a shutdown
+	}
+}
