@@ -15,6 +15,7 @@ type Batch struct {
 	writes  []write
 	purges  []purge
 	sync    bool // it has to be durable
+	sweep   bool // once its purges are done, no file may keep what was purged
 }
 
 // write is one record on its way to the store.
@@ -79,6 +80,8 @@ func (b *Batch) WaitsForDisk() bool { return b.sync }
 // Write makes the batch durable, if WaitsForDisk says so. After store.ErrFull it can be written again; after another
 // error the journal has to be opened anew.
 func (b *Batch) Write() error {
+	b.journal.writing.Lock()
+	defer b.journal.writing.Unlock()
 	s := b.journal.store
 	size := 0
 	for i := range b.writes {
@@ -158,7 +161,11 @@ func (j *Journal) Finish(b *Batch) {
 	for _, p := range b.purges {
 		if !p.done {
 			j.staged.purges = append(j.staged.purges, purge{log: p.log, seq: p.below})
+			j.staged.sweep = j.staged.sweep || b.sweep
 		}
+	}
+	if b.sweep {
+		j.sweeper.wanted.Store(true)
 	}
 	j.evictOldest()
 }

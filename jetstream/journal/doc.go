@@ -30,6 +30,9 @@
 // If Options allow it, AppendUnsynced leaves the sync to a later batch. A power loss may then drop
 // the last entries of any log, and an owner that has confirmed them must allow for that.
 //
+// What is cut stays in the store's files until most of a file is unused. Log.Expunge, Log.Reset and
+// Journal.Remove have it taken out of them soon (sweep.go).
+//
 // # What was lost
 //
 // The end of a journal may be torn, because it was never confirmed. Any other damage is ErrDamaged:

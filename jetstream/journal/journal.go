@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -46,6 +47,9 @@ type Journal struct {
 	recent      list.List // *record: those with their data in memory, oldest first
 	recentBytes int
 	maxRecent   int
+
+	writing sync.Mutex // held while a batch is written: the store frees space only between batches
+	sweeper sweeper
 }
 
 // Open opens or makes a journal, and reads it.
@@ -58,12 +62,13 @@ func Open(opt Options) (*Journal, error) {
 	o.Mirror = true // the place stays where it is after a crash
 	o.EndAtGap = true
 	o.TailBytes = tailBytes
+	j := &Journal{logs: map[string]*Log{}, maxRecent: opt.RecentBytes, unsynced: opt.Unsynced}
+	o.Drain = func() func() { j.writing.Lock(); return j.writing.Unlock }
 	s, err := file.Open(o)
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	j := &Journal{store: s, logs: map[string]*Log{}, maxRecent: opt.RecentBytes, unsynced: opt.Unsynced}
-	if j.maxRecent <= 0 {
+	if j.store = s; j.maxRecent <= 0 {
 		j.maxRecent = 16 << 20
 	}
 	if err := j.load(); err != nil {
@@ -103,6 +108,7 @@ func (j *Journal) load() error {
 	}
 	j.place = j.store.State().LastSeq
 	j.written = j.place
+	j.sweeper.interrupted = true
 	return nil
 }
 
@@ -146,7 +152,7 @@ func (j *Journal) Remove(name string) {
 	l.dropRecords(0, len(l.records))
 	delete(j.logs, name)
 	j.staged.purges = append(j.staged.purges, purge{log: name, nth: len(j.staged.writes)})
-	j.staged.sync = true
+	j.stageSweep()
 }
 
 // Sync makes the next batch sync what AppendUnsynced has appended.
@@ -159,14 +165,18 @@ func (j *Journal) Place() uint64 { return j.place }
 // Bytes returns how much the journal has stored.
 func (j *Journal) Bytes() uint64 { return j.store.State().Bytes }
 
-// Maintain frees the disk space of what was cut, a part of it with each call. Any goroutine may call it.
+// Maintain frees the disk space of what was cut, a part of it with each call, and rewrites the files that
+// hold expunged entries. Any goroutine may call it, about once a second.
 func (j *Journal) Maintain() error {
 	_, err := j.store.Maintain(0)
-	return err
+	return errors.Join(err, j.sweepIfDue())
 }
 
 // Close closes the journal. What Take has not returned is lost.
-func (j *Journal) Close() error { return j.store.Close() }
+func (j *Journal) Close() error {
+	j.sweepBeforeClose()
+	return j.store.Close()
+}
 
 // cacheRecord adds a record to those whose data is in memory.
 func (j *Journal) cacheRecord(r *record) {

@@ -28,13 +28,14 @@ type record struct {
 	bytes   int           // what they take in memory
 	recent  *list.Element // in Journal.recent, nil if the data is only on disk
 	seq     uint64        // in the store, 0 until it is written
+	start   uint64        // the index of the first entry on disk, which a cut does not change
 }
 
 // entryCost is what an entry takes in memory besides its data.
 const entryCost = 64
 
 func newRecord(entries []Entry) *record {
-	r := &record{entries: entries}
+	r := &record{entries: entries, start: entries[0].Index}
 	for i := range entries {
 		r.bytes += len(entries[i].Data) + entryCost
 	}
@@ -219,6 +220,9 @@ func (l *Log) dropThrough(base Mark) {
 
 // Reset drops all entries, restarts the log after a mark, and sets the state.
 func (l *Log) Reset(base Mark, state []byte) error {
+	if l.Last().Index > 0 {
+		l.journal.stageSweep() // the log will never hear what was erased since
+	}
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state
 	l.journal.stagePurge(l)

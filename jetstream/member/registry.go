@@ -17,6 +17,9 @@ type Registry struct {
 	// SaveAll corrects it.
 	unsaved atomic.Int64
 
+	saving   sync.Mutex // held while replicas are saved; guards erasures
+	erasures erasures
+
 	mu       sync.Mutex // guards the fields below
 	byGroup  map[string]*Member
 	byStream map[*stream.Stream]*Member
@@ -84,8 +87,10 @@ func (r *Registry) CountLed() (n int) {
 // handOverPatience is how long a server that shuts down waits for others to take over its streams.
 const handOverPatience = 2 * time.Second
 
-// HandOver transfers the leadership of all streams to other servers.
+// HandOver prepares a shutdown: it transfers the leadership of all streams to other servers, and
+// expunges erased messages from the journal.
 func (r *Registry) HandOver() {
+	defer r.expungeNow()
 	for _, m := range r.All() {
 		if m.Leadership().Leads {
 			m.Resign() // where nobody can lead, the stream waits for this server

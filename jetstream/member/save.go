@@ -25,6 +25,9 @@ const (
 func (r *Registry) SaveAll(stop <-chan struct{}) {
 	regular, earliest := time.Now().Add(saveInterval), time.Time{}
 	group.Every(saveLook, stop, func() {
+		r.saving.Lock()
+		defer r.saving.Unlock()
+		r.expungeIfDue()
 		began := time.Now()
 		due := began.After(regular)
 		if !due && (began.Before(earliest) || r.unsaved.Load() < saveBytes) {

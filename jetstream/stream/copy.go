@@ -137,6 +137,7 @@ func (c *Copy) Recall(text []byte) error {
 		err = format.EachMessage(changes, func(m *store.Record) { came = appendID(came, m) })
 	}
 	c.stream.dedupe.RememberAll(append(came, entry.IDsIn(notes)...))
+	c.stream.noteErasures(c.Applied(), changes) // the log still has the message
 	return err
 }
 
@@ -333,6 +334,9 @@ func (c *Copy) Install(index uint64, part []byte, first bool) (ask []byte, err e
 	s.countUsage()
 	if err != nil || ask != nil {
 		return append([]byte{partStore}, ask...), err
+	}
+	if err := s.scheduleSweep(); err != nil {
+		return nil, err
 	}
 	return nil, c.Save(new(c.Mark())) // with the ids, whose messages may be gone
 }

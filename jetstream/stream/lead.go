@@ -150,6 +150,7 @@ func (s *Stream) redo(index uint64, text []byte) ([]entry.Note, error) {
 		return nil, err
 	}
 	s.dedupe.RememberAll(append(came, entry.IDsIn(notes)...))
+	s.noteErasures(index, changes)
 	return notes, nil
 }
 

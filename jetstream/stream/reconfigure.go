@@ -85,6 +85,9 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if !found {
 		return api.ErrSequenceNotFound.With(seq)
 	}
+	if erase && s.Copied {
+		s.noteOwnErasure()
+	}
 	s.messagesRemoved(before)
 	s.notifyRemoved(seq)
 	return nil

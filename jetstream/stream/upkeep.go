@@ -11,12 +11,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// chores is the state of a stream's upkeep. It is owned by the caller of Upkeep, except for pace.
+// chores is the state of a stream's upkeep. It is owned by the caller of Upkeep, except for pace and erased.
 type chores struct {
 	pace     upkeep.Pace
 	scrub    upkeep.Scrub
 	reported int       // lost messages already reported
 	seen     time.Time // when more were found, which other copies may still heal
+	erased   erased
 }
 
 // Upkeep does the stream's background work for a tick, if any is due. It reads about scrubBytes at
@@ -27,6 +28,7 @@ func (s *Stream) Upkeep(tick, scrubBytes int) (read int) {
 		return 0
 	}
 	s.Maintain()
+	s.sweepIfDue()
 	if s.Dir != "" && s.failed.Load() == nil {
 		var err error
 		if read, err = c.scrub.Continue(s.Messages, scrubBytes); read > 0 {

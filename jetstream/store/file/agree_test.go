@@ -101,6 +101,9 @@ func (a *agreement) step() error {
 				return err
 			}
 		}
+		if len(a.log)%2 == 0 {
+			return sweepAll(a.copies[1-a.leader])
+		}
 	case k < 36: // the other one leads now
 		a.backs += len(a.ahead)
 		if err := s.Rollback(); err != nil {
@@ -131,6 +134,18 @@ func (a *agreement) step() error {
 		return a.follow(i)
 	}
 	return nil
+}
+
+// sweepAll runs a whole sweep, after which no file may hold a removed message.
+func sweepAll(s *Store) (err error) {
+	var pass Sweep
+	for done := false; !done && err == nil; {
+		done, err = s.Sweep(&pass)
+	}
+	if err == nil && s.HoldsRemoved() {
+		err = errors.New("a removed message is left after a sweep")
+	}
+	return err
 }
 
 // Copies that do the leader's changes are equal to it, whatever it has taken back, and

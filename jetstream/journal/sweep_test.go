@@ -1,0 +1,70 @@
+package journal
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// An entry leaves the files only together with its record, although nearly all of its file is in use,
+// and also if the journal is closed first. [J-14]
+func TestExpunge(t *testing.T) {
+	const secret = "a secret"
+	for _, finish := range []string{"Maintain", "Close"} {
+		t.Run(finish, func(t *testing.T) {
+			check := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			o := Options{Store: file.Options{FS: vfs.OS{}, Dir: t.TempDir()}}
+			holds := func() (found bool) {
+				files, _ := filepath.Glob(filepath.Join(o.Store.Dir, "*"))
+				for _, name := range files {
+					b, _ := os.ReadFile(name)
+					found = found || bytes.Contains(b, []byte(secret))
+				}
+				return found
+			}
+			j := mustOpen(t, o)
+			check(j.Maintain()) // the sweep that follows Open
+			l, other := mustCreate(t, j, "a"), mustCreate(t, j, "b")
+			check(l.Append(entries(1, 1, secret, "same record")))
+			check(l.Append(entries(3, 1, "later")))
+			check(other.Append(entries(1, 1, strings.Repeat("x", 10_000))))
+			check(flush(j))
+			for cut := range uint64(3) {
+				check(l.Cut(cut, nil))
+				if got := l.Expunge(1); got != (cut == 2) {
+					t.Errorf("after a cut at %d Expunge returns %v", cut, got)
+				}
+			}
+			check(flush(j))
+			if !holds() {
+				t.Fatal("the entry is not found before the sweep")
+			}
+			want := text(l) + text(other)
+			if finish == "Maintain" {
+				check(j.Maintain())
+				if holds() {
+					t.Error("a file has the entry after Maintain")
+				}
+			}
+			check(j.Close())
+			if holds() {
+				t.Error("a file has the entry after Close")
+			}
+			j = mustOpen(t, o)
+			if got := text(j.Log("a")) + text(j.Log("b")); got != want {
+				t.Errorf("the logs come back as %.80q", got)
+			}
+			check(j.Close())
+		})
+	}
+}

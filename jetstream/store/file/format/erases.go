@@ -1,0 +1,16 @@
+package format
+
+import "github.com/midge-nats/midge/jetstream/store"
+
+// Erases reports whether changes erase a message.
+func Erases(changes []byte) bool {
+	v := store.Varints{Rest: changes}
+	ReadChangesHead(&v)
+	for len(v.Rest) > 0 {
+		k, _, _, ok := ReadChange(&v)
+		if !ok || k == KindErase {
+			return ok
+		}
+	}
+	return false
+}

@@ -1,0 +1,110 @@
+package file
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// Sweep is one pass over a store that takes every removed message out of its files. A compaction does
+// that only where it frees much space. The zero value begins a pass.
+type Sweep struct {
+	// Rewritten is the size of the segments that were rewritten so far, in bytes.
+	Rewritten int64
+
+	from  uint64 // the sequences below are done
+	below uint64 // the next sequence when the pass began, 0 before
+}
+
+// HoldsRemoved reports whether a file may still hold a removed message.
+func (s *Store) HoldsRemoved() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.trash) > 0 || slices.ContainsFunc(s.segs, (*segment).holdsRemoved)
+}
+
+// holdsRemoved reports whether the file has more messages than are live.
+func (g *segment) holdsRemoved() bool {
+	if g.idx != nil {
+		return uint64(g.idx.Entries) > g.live
+	}
+	return uint64(len(g.ents)) > g.live
+}
+
+// Sweep continues a pass by about defaultBudget bytes. It reports whether no file has a message any
+// more that was removed before the pass began, except for damaged files. After an error it may be
+// called again.
+func (s *Store) Sweep(w *Sweep) (done bool, err error) {
+	s.maintains.Lock()
+	defer s.maintains.Unlock()
+	plan, err := s.planSweep(w)
+	if errors.Is(err, store.ErrAhead) && s.opt.Drain != nil {
+		resume := s.opt.Drain()
+		plan, err = s.planSweep(w)
+		resume()
+	}
+	if err != nil {
+		return false, err
+	}
+	for i := range plan {
+		g := plan[i].seg
+		if err := s.compact(plan[i : i+1]); err != nil {
+			return false, fmt.Errorf("sweep segment %d: %w", g.id, err)
+		}
+		s.mu.RLock()
+		unchanged := slices.Contains(s.segs, g)
+		next, size := g.lastSeq+1, g.end
+		s.mu.RUnlock()
+		if unchanged { // found damaged, or a message was erased meanwhile: the next plan decides
+			break
+		}
+		w.from, w.Rewritten = next, w.Rewritten+size
+	}
+	return len(plan) == 0, nil
+}
+
+// planSweep returns the next segments to rewrite, together with a checkpoint as Maintain needs it. The
+// checkpoint also removes the segments in the trash.
+func (s *Store) planSweep(w *Sweep) ([]compactee, error) {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	if err := s.writable(); err != nil {
+		return nil, err
+	}
+	if s.batch.dirty || len(s.ahead) > 0 || s.opt.Replicated && len(s.changed) > 0 || s.spoiled != nil {
+		return nil, store.ErrAhead
+	}
+	s.mu.RLock()
+	if w.below == 0 {
+		w.below = s.next
+	}
+	due := len(s.trash) > 0 || slices.ContainsFunc(s.segs, w.wants)
+	s.mu.RUnlock()
+	if !due {
+		return nil, nil
+	}
+	if err := s.seal(); err != nil {
+		return nil, err
+	}
+	if err := s.writeCheckpoint(); err != nil {
+		return nil, err
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	var plan []compactee
+	size := int64(0)
+	for _, g := range s.segs {
+		if size < defaultBudget && w.wants(g) {
+			size += g.end
+			plan = append(plan, compactee{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor})
+		}
+	}
+	return plan, nil
+}
+
+// wants reports whether the pass has yet to rewrite a segment.
+func (w *Sweep) wants(g *segment) bool {
+	return g.lastSeq >= w.from && g.base < w.below && !g.kept && g.holdsRemoved()
+}
