@@ -75,6 +75,6 @@ func streamInfo(r *request, a *api.StreamInfoResponse) *api.Error {
 	a.State.Consumers += r.tenant.member(s).NumFollowing()
 	a.Sync = s.SyncInfo()
 	a.Cluster = r.tenant.clusterInfo(s)
-	a.Domain = r.engine.opts.Domain
+	a.Domain, a.Alternates = r.engine.opts.Domain, r.listAlternates(s.Name)
 	return nil
 }

@@ -127,27 +127,33 @@ func (t *tenant) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDet
 	if !o.Consumers && !o.DirectConsumers {
 		return d
 	}
+	var consumers []*api.ConsumerInfo
 	err := s.Inspect(func() {
 		for _, c := range s.SortedConsumers() {
-			i := c.Info()
-			if t.engine.shared.Load() != nil {
-				i.Cluster = d.Cluster.OfConsumer(info.Config, c.Config(), identity(s))
-			}
-			if d.Group != "" && i.Cluster.Group != "" {
-				d.ConsumerGroups = append(d.ConsumerGroups, api.ConsumerGroup{Name: i.Name, Group: i.Cluster.Group})
-			}
-			if !o.Config {
-				i.Config = nil
-			}
-			if c.Config().Direct && o.DirectConsumers {
-				d.DirectConsumers = append(d.DirectConsumers, i)
-			} else if !c.Config().Direct && o.Consumers {
-				d.Consumers = append(d.Consumers, i)
-			}
+			consumers = append(consumers, c.Info())
 		}
 	})
 	if err != nil {
 		return nil
+	}
+	if len(consumers) == 0 && t.member(s).NumFollowing() > 0 {
+		consumers = s.DescribeFollowing()
+	}
+	for _, i := range consumers {
+		if t.engine.shared.Load() != nil {
+			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, identity(s))
+		}
+		if d.Group != "" && i.Cluster.Group != "" {
+			d.ConsumerGroups = append(d.ConsumerGroups, api.ConsumerGroup{Name: i.Name, Group: i.Cluster.Group})
+		}
+		if i.Config.Direct && o.DirectConsumers {
+			d.DirectConsumers = append(d.DirectConsumers, i)
+		} else if !i.Config.Direct && o.Consumers {
+			d.Consumers = append(d.Consumers, i)
+		}
+		if !o.Config {
+			i.Config = nil
+		}
 	}
 	return d
 }

@@ -117,6 +117,15 @@ type StreamInfo struct {
 	Sources []*SourceInfo `json:"sources,omitempty"`
 	Sync    *SyncInfo     `json:"sync,omitempty"`
 	Time    *time.Time    `json:"ts,omitempty"`
+
+	Alternates []StreamAlternate `json:"alternates,omitempty"`
+}
+
+// StreamAlternate is a stream or one of its mirrors, from which a client can read. [JC-16]
+type StreamAlternate struct {
+	Name    string `json:"name"`
+	Domain  string `json:"domain,omitempty"`
+	Cluster string `json:"cluster"`
 }
 
 // SyncInfo is how durable an acknowledged message of a file stream is. The reference

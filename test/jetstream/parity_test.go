@@ -3,6 +3,7 @@ package jetstream_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -11,6 +12,67 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/harness"
 )
+
+// The info of a stream with mirrors names it and them, those in the caller's cluster first. [JC-16]
+func TestAlternates(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 1)
+	alternates := func(server int, stream string) (list []string) {
+		var info api.StreamInfo
+		harness.RequestJSON(t, s.conns[server], api.Prefix+"STREAM.INFO."+stream, "", &info)
+		for _, a := range info.Alternates {
+			list = append(list, a.Name+" in "+a.Cluster)
+		}
+		return list
+	}
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 2}, 0)
+	s.create(jetstream.StreamConfig{Name: "SOURCE", Sources: []*jetstream.StreamSource{{Name: "S"}}}, 0)
+	s.create(jetstream.StreamConfig{Name: "EXTERNAL", Mirror: &jetstream.StreamSource{Name: "S", Domain: "other"}}, 0)
+	if got := alternates(0, "S"); got != nil {
+		t.Errorf("without mirrors: %q", got)
+	}
+	for name, cluster := range map[string]string{"A": "NEAR", "B": "FAR"} {
+		s.create(jetstream.StreamConfig{Name: name, Mirror: &jetstream.StreamSource{Name: "S"}, Placement: &jetstream.Placement{Cluster: cluster}}, 0)
+	}
+	for server, want := range map[int][]string{0: {"S in NEAR", "A in NEAR", "B in FAR"}, 2: {"B in FAR", "S in NEAR", "A in NEAR"}} {
+		s.await("the alternates", func() error {
+			if got := alternates(server, "S"); !slices.Equal(got, want) {
+				return fmt.Errorf("at N%d they are %q, want %q", server+1, got, want)
+			}
+			return nil
+		})
+	}
+	if got := alternates(0, "A"); got != nil {
+		t.Errorf("of a mirror: %q", got)
+	}
+}
+
+// Each server with a replica describes the stream's consumers, whether or not it leads. [JC-101]
+func TestJszDescribesConsumersOnFollowers(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
+	c := must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C", Description: "kept", MemoryStorage: true}))
+	must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "D"}))
+	must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "GONE"}))
+	check(t, st.DeleteConsumer(t.Context(), "GONE"))
+	check(t, fetch(t, c, 2)[0].DoubleAck(t.Context()))
+	leader := s.holders("S", 3)[0]
+	for _, srv := range s.servers {
+		s.await("the consumers in /jsz", func() error {
+			var page api.Jsz
+			harness.GetJSON(t, srv, "/jsz?acc=A&consumers=1&config=1", &page)
+			var got []string
+			for _, i := range page.Details[0].Streams[0].Consumers {
+				got = append(got, fmt.Sprintf("%s %s: %d %d %d, %s", i.Name, i.Config.Description, i.Delivered.Stream, i.AckFloor.Stream, i.NumAckPending, i.Cluster.Leader))
+			}
+			if want := []string{"C kept: 2 1 1, " + leader, "D : 0 0 0, " + leader}; !slices.Equal(got, want) {
+				return fmt.Errorf("they are %q, want %q", got, want)
+			}
+			return nil
+		})
+	}
+}
 
 // Each replica of a memory stream counts the bytes of a stream without replicas: in its state, against
 // max_bytes and for the account, also after a change of leader and a restart. [J-25]

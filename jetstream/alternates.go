@@ -1,0 +1,46 @@
+package jetstream
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/meta"
+)
+
+// listAlternates returns a stream and its mirrors in the account, those in the caller's cluster first. It
+// returns nil for a stream without mirrors, and on a standalone server. [JC-16]
+func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
+	sh := r.engine.shared.Load()
+	if sh == nil {
+		return nil
+	}
+	var found []*meta.Listing
+	sh.streams.Each(r.tenant.name, func(name string, l *meta.Listing) bool {
+		if m := l.Settings.Mirror; name == stream || m != nil && m.Name == stream && m.External == nil {
+			found = append(found, l)
+		}
+		return true
+	})
+	if len(found) < 2 {
+		return nil
+	}
+	st := sh.site.State()
+	for _, l := range found {
+		list = append(list, api.StreamAlternate{Name: l.Settings.Name, Domain: r.engine.opts.Domain, Cluster: sh.placer.ClusterOf(st, l.Members)})
+	}
+	near := cmp.Or(api.ReadCaller(r.info).Cluster, r.engine.opts.ClusterName)
+	rank := func(a api.StreamAlternate) (n int) { // within a cluster the origin is first: it is the most current
+		if a.Cluster != near {
+			n += 2
+		}
+		if a.Name != stream {
+			n++
+		}
+		return n
+	}
+	slices.SortFunc(list, func(a, b api.StreamAlternate) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name))
+	})
+	return list
+}
