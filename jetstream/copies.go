@@ -307,7 +307,7 @@ func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 
 var (
 	errAlone      = errors.New("it has copies on other servers: this one needs cluster_size to share streams with them")
-	errNotListed  = errors.New("it is not in the list of streams: its files stay as they are")
+	errNotListed  = errors.New("it is not in the list of streams: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
 	errUnanswered = errors.New("the other servers that are to have it do not answer") // it serves later
 )
 

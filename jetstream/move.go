@@ -215,7 +215,7 @@ func stepDownList(r *request, a *api.SuccessResponse) *api.Error {
 // removeServer answers a call that takes a server out of the system for good: others get its
 // copies. Streams that only it has stay in the list, and come back with it. [JC-37]
 func removeServer(r *request, a *api.SuccessResponse) *api.Error {
-	q, err := api.ParsePeerRequest(r.payload, r.engine.opts.Strict)
+	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
 		return err
 	}
@@ -224,10 +224,21 @@ func removeServer(r *request, a *api.SuccessResponse) *api.Error {
 	return err
 }
 
+// admitServer answers a call that takes back the removal of a server. [JC-37]
+func admitServer(r *request, a *api.SuccessResponse) *api.Error {
+	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
+		return err
+	}
+	err = r.engine.shared.Load().list.AdmitServer(cluster.MatchServer(q))
+	a.Success = err == nil
+	return err
+}
+
 // evacuateServer answers a call that moves all copies off a server, which stays in the system. The
 // leader of each stream is asked to move it. [JC-37]
 func evacuateServer(r *request, a *api.SuccessResponse) *api.Error {
-	q, err := api.ParsePeerRequest(r.payload, r.engine.opts.Strict)
+	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
 		return err
 	}

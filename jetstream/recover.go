@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -112,14 +111,20 @@ func (t *tenant) recoverStream(dir string) error {
 		return t.recoverMember(s, l)
 	}
 	s.Group = ""
+	if err := t.findConflict(s); err != nil {
+		return err
+	}
 	if err := s.Open(meta.Config); err != nil {
 		return err
 	}
-	if err := s.RecoverConsumers(); err != nil {
-		return errors.Join(err, s.Messages.Close())
+	if err = s.RecoverConsumers(); err == nil {
+		err = t.listUnlisted(s)
 	}
-	if err := cmp.Or(t.findConflict(s), t.listUnlisted(s)); err != nil {
-		return errors.Join(err, s.Messages.Close())
+	if err != nil {
+		for _, c := range s.SortedConsumers() {
+			c.Close()
+		}
+		return errors.Join(err, t.closeUnstarted(s))
 	}
 	s.Start()
 	if err := s.Serve(); err != nil {

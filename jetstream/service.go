@@ -93,6 +93,7 @@ var calls = []call{
 	newCall("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove),
 	newSystemCall(newCall("META.LEADER.STEPDOWN", "meta_leader_stepdown", stepDownList)),
 	newSystemCall(newCall("SERVER.REMOVE", "meta_server_remove", removeServer)),
+	newSystemCall(newCall("SERVER.ADMIT", "meta_server_admit", admitServer)),
 	newSystemCall(newCall("SERVER.EVACUATE", "meta_server_evacuate", evacuateServer)),
 	newSystemCall(newCall("ACCOUNT.PURGE.*", "account_purge", purgeAccount)),
 	newSystemCall(newCall("ACCOUNT.STREAM.MOVE.*.*", "stream_update", moveStream)),

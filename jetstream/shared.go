@@ -37,6 +37,7 @@ type sharing struct {
 	placer     cluster.Placer
 	list       *registrar.Registrar
 	regroup    *regroup.Regrouper
+	orphans    orphanCache
 	handled    callqueue.Handled
 	repeater   *callqueue.Repeater
 	work       func(r *request)                      // answers a call; a field, since the calls use it
@@ -153,6 +154,8 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 		return answerWith(c, func(q *describeQuestion) (any, *api.Error) { return sh.describeStreams(q), nil })
 	case peers.CallUsage:
 		return answerWith(c, func(account *string) (any, *api.Error) { return sh.usage(*account), nil })
+	case callOrphans:
+		return answerWith(c, func(q *orphanQuestion) (any, *api.Error) { return sh.reportOrphans(q) })
 	case regroup.Call:
 		return sh.regroup.Answer(c)
 	case member.CallMessage:
@@ -199,6 +202,8 @@ func (sh *sharing) startUpkeep() {
 	sh.reconciler.Start()
 	sh.workers.Go("jetstream cluster upkeep", sh.upkeep)
 	sh.engine.broker.Go("jetstream offers", func() { group.Every(upkeepInterval, sh.stop, sh.offerStreams) })
+	sh.workers.Go("jetstream reassign", func() { group.Every(upkeepInterval, sh.stop, sh.list.Maintain) })
+	sh.engine.broker.Go("jetstream orphans", func() { group.Every(upkeepInterval, sh.stop, sh.recoverOrphans) })
 }
 
 // upkeep does the periodic work for all accounts, so it must not wait for one of them, or for another server.
@@ -209,7 +214,7 @@ func (sh *sharing) upkeep() {
 		for _, t := range sh.engine.tenantList() {
 			t.used.Report(stored, t.name, t.accounting().Tiers)
 		}
-		sh.elsewhere.Publish(sh.peers, stored)
+		sh.elsewhere.Publish(sh.peers, stored, sh.site.State().Others(sh.engine.opts.ServerName))
 		sh.obstacles.Store(new(sh.listObstacles()))
 		sh.engine.listProblems() // notes when there was a leader
 		for _, m := range sh.copies.All() {

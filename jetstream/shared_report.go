@@ -45,6 +45,9 @@ func (e *Engine) listProblems() []api.HealthProblem {
 	st := sh.site.State()
 	if st.Usable && st.Leader != "" {
 		sh.leaderSeen.Store(time.Now().UnixNano())
+		if st.Removed {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.RemovedText(e.opts.ServerName)}}
+		}
 		isOpen := func(k meta.Key) bool {
 			if t := e.tenant(k.Account); t != nil {
 				return t.stream(k.Stream) != nil

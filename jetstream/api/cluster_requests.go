@@ -33,15 +33,22 @@ type AccountPurgeResponse struct {
 
 // ParsePeerRequest reads a request that has to name a server.
 func ParsePeerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
+	q, err := ParseServerRequest(payload, strict)
+	if err == nil && q.Peer == "" && q.ID == "" {
+		return nil, ErrBadRequest
+	}
+	return q, err
+}
+
+// ParseServerRequest is ParsePeerRequest for the SERVER calls, where an empty name is one that no
+// server has. [JC-37]
+func ParseServerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	if Empty(payload) {
 		return nil, ErrBadRequest
 	}
 	q := new(PeerRequest)
 	if err := Decode(payload, q, strict); err != nil {
 		return nil, err
-	}
-	if q.Peer == "" && q.ID == "" {
-		return nil, ErrBadRequest
 	}
 	return q, nil
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -75,7 +74,7 @@ func (s *Site) attendList(others []*Member) {
 	}
 	var belong []quorum.Member
 	if s.group != nil {
-		belong = s.group.Members()
+		belong = s.listMembers()
 	}
 	if s.quiet == patience {
 		s.warnOfSilence(others, belong)
@@ -97,27 +96,15 @@ func (s *Site) attendList(others []*Member) {
 		s.synced = 0
 		s.syncList()
 	}
-	if s.group == nil || !s.group.Leads() {
-		return
-	}
-	if !s.self.Usable {
+	if s.group != nil && s.group.Leads() && !s.self.Usable {
 		s.self.Founder = s.opt.Server // also after a restart
 	}
-	var want []string
-	for _, m := range belong {
-		want = append(want, m.Server)
-	}
 	for _, o := range others {
-		if o.List == "" || o.List == s.self.List {
-			want = append(want, o.Server)
+		if o.List == s.self.List {
+			s.driver.host.Meet(o.Server)
 		}
 	}
-	maps.DeleteFunc(s.removed, func(server string, _ bool) bool {
-		return !slices.ContainsFunc(belong, func(m quorum.Member) bool { return m.Server == server })
-	})
-	want = slices.DeleteFunc(want, func(server string) bool { return s.removed[server] })
-	slices.Sort(want)
-	s.group.Want(slices.Compact(want))
+	s.manageMembers()
 }
 
 // warnOfSilence logs which servers are missing while nobody can lead the list.
@@ -158,7 +145,9 @@ func (s *Site) noteEnd(l *listMachine, err error) {
 	if s.opt.Left != nil {
 		s.opt.Left()
 	}
+	s.closing = true
 	s.driver.workers.Go("close list", func() {
+		defer s.driver.events.Push(func() { s.closing = false })
 		if failed := l.Close(); failed != nil {
 			s.opt.Log.Warnf("JetStream cluster: close the list of streams: %v", failed)
 		}

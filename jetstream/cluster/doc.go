@@ -6,6 +6,7 @@
 //	member.go   what each server announces about itself, each second
 //	founding.go which server begins the list when there is none
 //	site.go     the list: opening, joining, changing and leaving it
+//	membership.go which servers vote in the meta group; removal and renaming
 //
 // # How a list begins
 //

@@ -61,6 +61,14 @@ func mayJoin(self *Member, others []*Member, list string) bool {
 // isUsable reports whether a majority of all servers belongs to a list.
 func isUsable(size int, list []quorum.Member) bool { return countVoters(list) >= majority(size) }
 
+// isUsedByOthers reports whether another server has this one's list in use, with no more voters than this
+// one knows of. After removals those may be fewer than a majority of the configured servers.
+func isUsedByOthers(self *Member, list []quorum.Member, others []*Member) bool {
+	return slices.ContainsFunc(others, func(o *Member) bool {
+		return o.Usable && o.List == self.List && o.Members > 0 && o.Members <= countVoters(list)
+	})
+}
+
 // countVoters returns how many servers belong to a list, not counting those that are still joining.
 func countVoters(list []quorum.Member) (n int) {
 	for _, m := range list {

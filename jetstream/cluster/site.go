@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"sync/atomic"
@@ -79,9 +80,11 @@ type Site struct {
 	quiet   int             // seconds without a leader of the list
 	synced  int             // seconds since the list was put on disk
 	differs map[string]bool // servers that expect another size
-	removed map[string]bool // servers that are to leave the list
 	waiting []change
 	stale   bool // state must be rebuilt
+	closing bool // the store of a list that this server has left is still open
+
+	memberships Memberships // as committed
 }
 
 // State is a snapshot of what a server knows of the list.
@@ -98,6 +101,9 @@ type State struct {
 	// present, sorted, followed by this one.
 	Members []string
 	Present []Member
+	// Memberships has the servers that are or were members. Removed is set if this server was removed.
+	Memberships Memberships
+	Removed     bool
 }
 
 // change is a change of the list that a caller waits for.
@@ -120,7 +126,7 @@ const patience = 10
 // Open opens this server's part of the site, or makes one that has no list yet.
 func Open(opt Options) (*Site, error) {
 	s := &Site{
-		opt: opt, others: make(members), differs: make(map[string]bool), removed: make(map[string]bool),
+		opt: opt, others: make(members), differs: make(map[string]bool),
 		self: Member{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Level: level},
 	}
 	s.countServers()
@@ -271,7 +277,8 @@ func (s *Site) openJournal() error {
 func (s *Site) openList(group string) (*listMachine, error) {
 	o := s.opt.Store
 	o.Dir = path.Join(o.Dir, group)
-	l, err := meta.Open(meta.Options{Store: o, Agreed: s.opt.Agreed})
+	s.memberships = nil
+	l, err := meta.Open(meta.Options{Store: o, Agreed: s.noteCommitted})
 	if err != nil {
 		return nil, err
 	}
@@ -386,20 +393,6 @@ func (s *Site) HandOver(server string) error {
 	return cmp.Or(ended, err)
 }
 
-// Remove takes a server that is gone for good out of the list's group, which this server must lead.
-// The removed server may join again later.
-func (s *Site) Remove(server string) error {
-	err := ErrNoLeader
-	ended := s.driver.call(func() {
-		if s.group != nil && s.group.Leads() {
-			err = nil
-			s.removed[server] = true
-			s.attendList(s.others.present(time.Now()))
-		}
-	})
-	return cmp.Or(ended, err)
-}
-
 // proposeWaiting proposes the waiting changes that have not been proposed yet.
 func (s *Site) proposeWaiting() {
 	for i := 0; i < len(s.waiting); i++ {
@@ -459,7 +452,7 @@ func (s *Site) joinGroup(group string) quorum.Machine {
 	if !isList(group) && s.opt.Join != nil {
 		return s.opt.Join(group)
 	}
-	if !isList(group) || s.list != nil || !mayJoin(&s.self, s.others.present(time.Now()), group) {
+	if !isList(group) || s.list != nil || s.closing || !mayJoin(&s.self, s.others.present(time.Now()), group) {
 		return nil
 	}
 	l, err := s.openList(group)
@@ -493,11 +486,11 @@ func (s *Site) publishState() {
 		return
 	}
 	s.stale = false
-	next := &State{CaughtUp: caughtUp}
+	next := &State{CaughtUp: caughtUp, Memberships: s.memberships, Removed: s.isRemoved() && (caughtUp || old.Removed)}
 	if s.group != nil {
-		list := s.group.Members()
+		list, others := s.listMembers(), s.listAdmitted()
 		// Add all present servers first: a list with two of three could not survive losing one.
-		if !s.self.Usable && isUsable(s.self.Size, list) && (s.ticks > fastTicks || isWhole(list, s.others.present(time.Now()))) {
+		if !s.self.Usable && (isUsable(s.self.Size, list) || isUsedByOthers(&s.self, list, others)) && (s.ticks > fastTicks || isWhole(list, others)) {
 			s.self.Usable = true
 			s.noteUsable()
 		}
@@ -509,11 +502,17 @@ func (s *Site) publishState() {
 		slices.Sort(next.Members)
 	}
 	for _, o := range s.others.present(time.Now()) {
-		next.Present = append(next.Present, *o)
+		next.Present = append(next.Present, s.memberships.excludeRemoved(*o))
 	}
-	next.Present = append(next.Present, s.self)
+	next.Present = append(next.Present, s.memberships.excludeRemoved(s.self))
 	if old.Leader != next.Leader && next.Leader != "" {
 		s.opt.Log.Noticef("JetStream cluster: server %q leads the list of streams", next.Leader)
+	}
+	if next.Removed && !old.Removed {
+		s.opt.Log.Warnf("JetStream cluster: %s", RemovedText(s.opt.Server))
+	}
+	if next.Leads != old.Leads || next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members)) {
+		s.driver.events.Push(s.manageMembers)
 	}
 	s.state.Store(next)
 	if next.Leads && !old.Leads && s.opt.Led != nil {

@@ -10,4 +10,6 @@
 //
 // A deleted stream leaves a message with its id: a server that was away removes the stream with
 // that id and no other. A stream that the list does not know at all is not removed anywhere.
+//
+// The same store has a Membership for each server name.
 package meta

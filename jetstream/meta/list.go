@@ -49,6 +49,8 @@ type Stream struct {
 	Former *layout.Former `json:"former,omitempty"`
 	// Deleted is when it was deleted, zero for a stream that is there.
 	Deleted time.Time `json:"deleted,omitzero"`
+	// Membership is set if the entry is no stream, but the record of a server.
+	Membership *Membership `json:"membership,omitempty"`
 }
 
 // Origin is where a stream was.

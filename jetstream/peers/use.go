@@ -3,6 +3,7 @@ package peers
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,8 +15,13 @@ import (
 // accounts have stored on it: the changes each second, and everything now and then, for servers
 // that have missed a report. A limit may be exceeded by what arrives in one second. [JC-60]
 
-// useRounds is the number of rounds between two full reports.
-const useRounds = 15
+const (
+	// useRounds is the number of rounds between two full reports.
+	useRounds = 15
+	// expiryRounds is how long a figure counts that is not repeated. Earlier versions do not mark full
+	// reports, and never take back what they had before a restart.
+	expiryRounds = 3 * useRounds
+)
 
 // Stored is how many bytes an account has in memory and on disk.
 type Stored [2]int64
@@ -69,35 +75,74 @@ type accountTier struct {
 type useMessage struct {
 	From string            `json:"from"`
 	Use  map[string]Stored `json:"use"` // by account
+	// Full is set if Use replaces all that the server has reported before.
+	Full bool `json:"full,omitempty"`
+	// Ask is set if the server wants a full report from the others.
+	Ask bool `json:"ask,omitempty"`
 }
 
-// StoredElsewhere is what accounts have stored on other servers.
+// reportedUse is what another server has reported for a tier of an account.
+type reportedUse struct {
+	stored Stored
+	round  int // of this server, when the report came
+}
+
+// StoredElsewhere is what accounts have stored on the other servers that are online.
 type StoredElsewhere struct {
-	round    int
-	reported map[string]Stored // last reported by this server; both are owned by the caller of Publish
+	// Owned by the caller of Publish.
+	reported map[string]Stored // last reported by this server
+	online   []string          // the other servers, in the last round
 
-	mu      sync.RWMutex                      // guards the field below
-	servers map[accountTier]map[string]Stored // by account and server
+	mu      sync.RWMutex // guards the fields below
+	round   int
+	asked   bool                                   // for a full report
+	servers map[accountTier]map[string]reportedUse // by account and server
 }
 
-// Publish reports to the other servers what accounts have stored here.
-func (x *StoredElsewhere) Publish(p *Peers, here map[string]Stored) {
-	m := useMessage{p.opt.Server, make(map[string]Stored)}
-	all := x.round%useRounds == 0
-	x.round++
+// Publish reports to the other servers what accounts have stored here, and forgets the reports of servers
+// that are not online: streams are purged, moved and deleted without them.
+func (x *StoredElsewhere) Publish(p *Peers, here map[string]Stored, online []string) {
+	if m := x.nextReport(here, online); m != nil {
+		m.From = p.opt.Server
+		p.Publish(Use, m)
+	}
+}
+
+// nextReport runs one round and returns its report, nil if there is nothing to say.
+func (x *StoredElsewhere) nextReport(here map[string]Stored, online []string) *useMessage {
+	m := &useMessage{Use: make(map[string]Stored)}
+	m.Ask = slices.ContainsFunc(online, func(server string) bool { return !slices.Contains(x.online, server) })
+	x.mu.Lock()
+	m.Full = m.Ask || x.asked || x.round%useRounds == 0
+	x.round, x.asked = x.round+1, false
+	x.forgetLocked(func(server string, u reportedUse) bool {
+		return !slices.Contains(online, server) || x.round-u.round > expiryRounds
+	})
+	x.mu.Unlock()
 	for account, now := range here {
-		if was, ok := x.reported[account]; all && now != (Stored{}) || now != was && (ok || now != (Stored{})) {
+		if now != x.reported[account] || m.Full && now != (Stored{}) {
 			m.Use[account] = now
 		}
 	}
-	if len(m.Use) == 0 {
-		return
+	for account, was := range x.reported {
+		if _, ok := here[account]; !ok && was != (Stored{}) {
+			m.Use[account] = Stored{}
+		}
 	}
-	if x.reported == nil {
-		x.reported = make(map[string]Stored)
+	x.reported, x.online = here, online
+	if len(m.Use) == 0 && !m.Full {
+		return nil
 	}
-	maps.Copy(x.reported, m.Use)
-	p.Publish(Use, &m)
+	return m
+}
+
+// forgetLocked drops the reports for which outdated returns true.
+func (x *StoredElsewhere) forgetLocked(outdated func(server string, u reportedUse) bool) {
+	for k, servers := range x.servers {
+		if maps.DeleteFunc(servers, outdated); len(servers) == 0 {
+			delete(x.servers, k)
+		}
+	}
 }
 
 // NoteUse records another server's report.
@@ -109,15 +154,19 @@ func (x *StoredElsewhere) NoteUse(b []byte) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.servers == nil {
-		x.servers = make(map[accountTier]map[string]Stored)
+		x.servers = make(map[accountTier]map[string]reportedUse)
+	}
+	x.asked = x.asked || m.Ask
+	if m.Full {
+		x.forgetLocked(func(server string, _ reportedUse) bool { return server == m.From })
 	}
 	for name, s := range m.Use {
 		account, tier, _ := strings.Cut(name, tierSeparator)
 		k := accountTier{account, api.ParseTier(tier)}
 		if x.servers[k] == nil {
-			x.servers[k] = make(map[string]Stored)
+			x.servers[k] = make(map[string]reportedUse)
 		}
-		x.servers[k][m.From] = s
+		x.servers[k][m.From] = reportedUse{s, x.round}
 	}
 	return nil
 }
@@ -126,8 +175,8 @@ func (x *StoredElsewhere) NoteUse(b []byte) error {
 func (x *StoredElsewhere) OfAccount(account string, tier int) (sum Stored) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	for _, s := range x.servers[accountTier{account, tier}] {
-		sum[0], sum[1] = sum[0]+s[0], sum[1]+s[1]
+	for _, u := range x.servers[accountTier{account, tier}] {
+		sum[0], sum[1] = sum[0]+u.stored[0], sum[1]+u.stored[1]
 	}
 	return sum
 }

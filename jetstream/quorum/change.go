@@ -40,6 +40,9 @@ func (g *Group) changeNextMember() {
 	if len(g.wanted) == 0 || g.members.isJoint() || g.applied < g.changeIndex || g.successor != 0 || !g.membersKnowChange() {
 		return
 	}
+	if g.changeNextObserver() {
+		return
+	}
 	var wanted []uint64
 	var promote, remove []uint64
 	absent := false // a wanted server is no voter yet, and does not respond
@@ -78,7 +81,7 @@ func (g *Group) changeNextMember() {
 	}
 	g.learnerHeard = nil
 	for _, m := range g.members.list {
-		if !slices.Contains(wanted, m.ID) && m.ID != g.id {
+		if !slices.Contains(wanted, m.ID) && m.ID != g.id && !g.isObserver(&m) {
 			remove = append(remove, m.ID)
 		}
 	}

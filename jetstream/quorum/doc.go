@@ -28,6 +28,7 @@
 //	confirm.go  checks that the leader still leads, for reads
 //	rest.go     stops the clock of an idle group; elects a new leader when the leader's server is gone
 //	change.go   adds and removes servers, one step at a time (Want)
+//	rename.go   keeps the members of a server that has changed its name
 //	catchup.go  sends the state to copies that are too far behind for the log
 //	peer.go     ignores a server whose disk was set back in time
 //	doubt.go    keeps a member that may have lost entries from voting until it has them back

@@ -52,6 +52,7 @@ type Group struct {
 	asked         uint64   // the last question whether it still leads
 	answered      uint64   // the last one that needs no more answers
 	wanted        []string // servers that shall have a copy
+	observers     []string // servers that shall follow without a vote
 	changeIndex   uint64   // index of the last change of members that it has proposed
 	memberChange  uint64   // index of a change of members that others may not know to be agreed on, 0 for none
 	successor     uint64   // the member that it hands over to

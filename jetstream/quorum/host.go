@@ -292,6 +292,9 @@ func (h *Host) heardFrom(p *peer, now mark) {
 	if p.disk = now.disk; before != 0 && before != now.disk {
 		h.handleServerLost(p) // it never fell silent, but its members are gone with its journal
 	}
+	if before != now.disk {
+		h.noteRename(p)
+	}
 	if p.gone || before != now.disk {
 		h.handleServerBack(p)
 	}

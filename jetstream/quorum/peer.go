@@ -161,6 +161,7 @@ func (h *Host) peer(name string) *peer {
 // addPeers adds the servers of all members to the peers: they get heartbeats, and are noticed when
 // they fall silent.
 func (h *Host) addPeers(m *members) {
+	h.updateNames(m)
 	for _, x := range m.list {
 		if x.Server != h.opt.Server {
 			h.peer(x.Server)

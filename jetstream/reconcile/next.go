@@ -118,7 +118,7 @@ func nextForMissing(want *meta.Listing, have *Local) Step {
 		return Step{} // jetstream/regroup opens it
 	case have.Migrated:
 		return Step{QuarantineMigrated, "a replica of a former cluster is in its place"}
-	case have.Cause == Unassigned:
+	case have.Cause == Unassigned, have.Cause == NameTaken && want.Group == "": // it may have been assigned to this server's former name
 		return Step{Recover, "it is offline: " + have.Offline}
 	case have.Cause == NameTaken && want.Group != "":
 		return Step{Quarantine, "another stream's directory is in its place"}

@@ -63,7 +63,7 @@ func TestNext(t *testing.T) {
 		{"damaged", r3, offline(Other), Wait},
 		{"offline before the assignment came", r3, offline(Unassigned), Recover},
 		{"another stream's directory", r3, offline(NameTaken), Quarantine},
-		{"another stream's directory, unreplicated", r1, offline(NameTaken), Wait},
+		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), Recover},
 		{"another stream's directory, assigned elsewhere", assign("G", 3, others), offline(NameTaken), Done},
 		{"migrated, not chosen", r3, Local{Account: true, Migrated: true}, QuarantineMigrated},
 		{"migrated and chosen", assign("G", 3, all, bootstraps), Local{Account: true, Migrated: true}, Done},

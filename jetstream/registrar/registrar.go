@@ -48,6 +48,10 @@ type Registrar struct {
 	Admit func(account string, c *api.StreamConfig) *api.Error
 
 	changes sync.Mutex // held while the leader checks and lists a stream
+
+	// Owned by the caller of Maintain.
+	reassignedFor cluster.Memberships
+	reassignedAt  time.Time
 }
 
 // listRequest asks the leader to list a stream that a server has.

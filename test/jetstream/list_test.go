@@ -94,7 +94,7 @@ func (s *sharedCluster) damageList(server int) {
 
 // The list of streams is damaged on one server of three, and later removed there: it gets the others', and has all
 // its streams. Then the list is damaged or removed on all. A stream with one copy is listed anew; one with three is
-// offline, says why, and keeps its files.
+// offline, says why, and keeps its files until all servers are up. Then it is back. [JC-98]
 func TestLostListDeletesNothing(t *testing.T) {
 	t.Parallel()
 	s := startSharing(t, 3, 0)
@@ -115,11 +115,13 @@ func TestLostListDeletesNothing(t *testing.T) {
 		mishaps[i%2](i)
 	}
 	clear(s.servers)
-	for i := range s.servers {
+	first, last := []int{at, (at + 1) % 3}, (at+2)%3
+	for _, i := range first {
 		s.start(i)
 	}
-	s.awaitWhole(s.clients[0], "ONE")
-	for i, srv := range s.servers {
+	s.awaitWhole(s.clients[at], "ONE")
+	for _, i := range first {
+		srv := s.servers[i]
 		harness.Until(t, "the stream that is not listed is named, or gone", func() bool {
 			_, err := os.Stat(s.folder(i, "THREE"))
 			return err != nil || strings.Contains(srv.Log(), "'A > THREE' is offline: it is not in the list of streams")
@@ -128,9 +130,12 @@ func TestLostListDeletesNothing(t *testing.T) {
 			t.Fatalf("N%d has kept %d messages of %d", i+1, n, fillCount)
 		}
 	}
-	if _, err := s.describe(s.clients[0], "THREE"); !isError(err, 10194) {
+	if _, err := s.describe(s.clients[at], "THREE"); !isError(err, 10194) {
 		t.Errorf("clients are told %v", err)
 	}
+	s.start(last)
+	s.awaitWhole(s.clients[at], "THREE")
+	s.holders("THREE", 3)
 }
 
 // While the server of a stream is away the other two lose the list. They begin a new one, in which another stream of

@@ -101,7 +101,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 10, what: "the only copy of a removed server is given to another one",
-		file: "jetstream/registrar/system.go", old: `l.Group == "" || !slices.ContainsFunc(`, new: "!slices.ContainsFunc(",
+		file: "jetstream/registrar/system.go", old: `l.Group != "" && slices.ContainsFunc(`, new: "slices.ContainsFunc(",
 		pkg: "test/jetstream", test: "TestStreamOfARemovedServerComesBackWhole", says: `given to a server that does not have it`,
 	},
 	{

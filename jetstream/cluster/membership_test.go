@@ -1,0 +1,154 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/quorum"
+)
+
+// expectMembers waits a few seconds, and checks that all running servers know these members and no others.
+func (n *network) expectMembers(want ...string) (leader string) {
+	n.t.Helper()
+	n.wait(8 * time.Second)
+	want = slices.Sorted(slices.Values(want))
+	for name, s := range n.sites {
+		if s == nil {
+			continue
+		}
+		st := s.State()
+		if !slices.Equal(st.Members, want) || st.Removed == slices.Contains(want, name) {
+			n.t.Fatalf("%s knows the members %q, want %q; removed: %t; log: %q", name, st.Members, want, st.Removed, n.logs[name].Lines())
+		}
+		leader = n.leader(name)
+	}
+	var voters []string
+	_ = n.sites[leader].Call(func() {
+		for _, m := range n.sites[leader].group.Members() {
+			if m.Role&quorum.Voter != 0 {
+				voters = append(voters, m.Server)
+			}
+		}
+	})
+	if slices.Sort(voters); !slices.Equal(voters, want) {
+		n.t.Fatalf("the voters are %q, want %q", voters, want)
+	}
+	return leader
+}
+
+func (n *network) check(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// A removed server stays removed while it runs, after it restarts, after all others do, and under a leader
+// that has got the record with a snapshot. [JC-37]
+func TestRemovalSticks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 5)
+		defer n.stopAll()
+		all := []string{"N1", "N2", "N3", "N4", "N5"}
+		n.start(all...)
+		first := n.expectMembers(all...)
+		rest := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == first })
+		second, rest := rest[0], rest[1:]
+		n.check(n.sites[first].Remove(second))
+		n.check(n.sites[first].Remove(first))
+		leader := n.expectMembers(rest...)
+		if err := n.sites[leader].Remove(first); !errors.Is(err, ErrNotMember) {
+			t.Errorf("the second removal: %v", err)
+		}
+
+		n.stop(first)
+		n.expectMembers(rest...)
+		n.start(first)
+		n.expectMembers(rest...)
+		n.wait(2 * syncSeconds * time.Second) // the log is cut
+		n.stopAll()
+		n.start(all...)
+		n.expectMembers(rest...)
+
+		n.start("N6")
+		rest = append(rest, "N6")
+		n.check(n.sites[n.expectMembers(rest...)].HandOver("N6"))
+		if leader = n.expectMembers(rest...); leader != "N6" {
+			t.Fatalf("%s leads", leader)
+		}
+		n.check(n.add(leader, "S"))
+		n.wait(time.Second)
+		n.has(all, "S") // removed servers follow, and nobody takes a record for a stream
+
+		n.check(n.sites[leader].Admit(first))
+		rest = append(rest, first)
+		n.expectMembers(rest...)
+		n.stop(second)
+		delete(n.disks, second)
+		n.start(second)
+		n.expectMembers(append(rest, second)...)
+	})
+}
+
+// A removal that would leave the meta group without a majority is refused.
+func TestRemovalKeepsAMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.start("N1", "N2", "N3")
+		n.expectMembers("N1", "N2", "N3")
+		n.stop("N3")
+		leader := n.expectMembers("N1", "N2", "N3")
+		if err := n.sites[leader].Remove("N2"); !errors.Is(err, ErrNoMajority) {
+			t.Errorf("removing one of the two that run: %v", err)
+		}
+		n.check(n.sites[leader].Remove("N3"))
+		n.check(n.sites[leader].Remove("N2"))
+		n.expectMembers("N1")
+		if err := n.sites["N1"].Remove("N1"); !errors.Is(err, ErrNoMajority) {
+			t.Errorf("removing the last one: %v", err)
+		}
+		n.stop("N2")
+		n.start("N2") // it joins a group that has fewer voters than half of the configured servers
+		n.expectMembers("N1")
+	})
+}
+
+// Servers keep their votes under new names, whether they are renamed one at a time, all at once, or back.
+func TestRenamedServersStayMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		rename := func(from, to string) { n.disks[to], n.logs[to] = n.disks[from], n.logs[from] }
+		n.start("A1", "A2", "A3")
+		n.check(n.add(n.expectMembers("A1", "A2", "A3"), "S"))
+
+		n.kill("A1")
+		rename("A1", "B1")
+		n.start("B1")
+		n.expectMembers("B1", "A2", "A3")
+
+		n.stopAll()
+		rename("B1", "A1")
+		rename("A2", "C2")
+		rename("A3", "C3")
+		n.start("A1", "C2", "C3")
+		leader := n.expectMembers("A1", "C2", "C3")
+		n.has([]string{"A1", "C2", "C3"}, "S")
+		got := n.sites[leader].State().Memberships.CurrentNames([]string{"B1", "A1", "A2", "A3"})
+		if !slices.Equal(got, []string{"A1", "C2", "C3"}) {
+			t.Errorf("the current names are %q", got)
+		}
+
+		n.start("D4")
+		delete(n.disks, "A2")
+		n.start("A2") // another server takes a former name
+		leader = n.expectMembers("A1", "A2", "C2", "C3", "D4")
+		if got := n.sites[leader].State().Memberships.CurrentName("A2"); got != "A2" {
+			t.Errorf("the new A2 is taken for %s", got)
+		}
+	})
+}

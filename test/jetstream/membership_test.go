@@ -1,0 +1,238 @@
+package jetstream_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// peerRequest returns the body of a request that names a server.
+func peerRequest(server int) string { return fmt.Sprintf(`{"peer":"N%d"}`, server+1) }
+
+// A cluster shrinks from five servers to three. The two are removed while they run, the meta leader among
+// them, and do not come back: the three survive the loss of one. [JC-37]
+func TestServersRemovedBeforeTheyStop(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 5, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
+	first := indexOf(s.readJsz(0).Meta.Leader)
+	holders := s.holders("S", 3)
+	second := indexOf(holders[slices.IndexFunc(holders, func(name string) bool { return indexOf(name) != first })])
+	var names []string
+	for _, i := range []int{first, second} {
+		s.expectCode(s.system(i), "SERVER.REMOVE", peerRequest(i), 0)
+		s.awaitHealth(i, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
+		names = append(names, fmt.Sprint("N", i+1))
+	}
+	s.awaitKeepers(3)
+	rest := s.holders("S", 3, names...)
+	s.stop(second)
+	s.start(second)
+	s.awaitHealth(second, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
+	s.expectCode(s.system(second), "SERVER.REMOVE", peerRequest(second), 10044)
+	s.expectCode(s.conns[second], "STREAM.CREATE.FOUR", `{"name":"FOUR","num_replicas":4}`, 10005)
+	s.awaitKeepers(3)
+
+	s.stop(first)
+	s.stop(second)
+	s.stop(indexOf(rest[0]))
+	nc, _ := s.client()
+	s.expectCode(nc, "STREAM.CREATE.NEW", `{"name":"NEW"}`, 0)
+	s.expectMessages("S", 3)
+}
+
+// A removed server is a member again when the system account admits it, or when its store is new. [JC-37]
+func TestRemovedServerIsAdmitted(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
+	system := s.system(0)
+	for _, subject := range []string{"SERVER.REMOVE", "SERVER.ADMIT"} {
+		for _, nobody := range []string{`{"peer":"N9"}`, `{"peer_id":"nobody"}`, `{"peer":""}`} {
+			s.expectCode(system, subject, nobody, 10044)
+		}
+		s.expectCode(system, subject, "{}", 10003)
+	}
+	for _, admit := range []func(){
+		func() { s.expectCode(system, "SERVER.ADMIT", peerRequest(2), 0) },
+		func() { s.stop(2); s.dirs[2] = t.TempDir(); s.start(2) },
+	} {
+		s.expectCode(system, "SERVER.REMOVE", peerRequest(2), 0)
+		s.awaitKeepers(2)
+		s.holders("S", 2, "N3")
+		admit()
+		s.awaitKeepers(3)
+		s.holders("S", 3)
+		s.awaitHealth(2, "", http.StatusOK, "ok")
+		s.expectMessages("S", 3)
+	}
+}
+
+// All servers get new names, one after the other, and keep their stores. Each takes the place of its former
+// name, with its streams. [JC-37]
+func TestRenamedServers(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	for replicas := 1; replicas <= 3; replicas++ {
+		s.create(jetstream.StreamConfig{Name: fmt.Sprint("R", replicas), Replicas: replicas}, 3)
+	}
+	var former []string
+	for i := range s.servers {
+		name := fmt.Sprint("N", i+1)
+		former = append(former, name)
+		s.stop(i)
+		s.servers[i] = nil
+		s.servers[i] = harness.StartEmbedded(t, strings.Replace(s.config(i), name+"\n", "east-"+name+"\n", 1))
+		s.conns[i] = harness.Connect(t, s.servers[i], nats.UserInfo("a", "a"))
+		s.clients[i] = must[jetstream.JetStream](t)(jetstream.New(s.conns[i]))
+		s.awaitHealth(i, "", http.StatusOK, "ok")
+		for replicas := 1; replicas <= 3; replicas++ {
+			s.holders(fmt.Sprint("R", replicas), replicas, former...)
+			s.expectMessages(fmt.Sprint("R", replicas), 3)
+		}
+		s.awaitKeepers(3)
+	}
+	s.expectCode(s.system(0), "SERVER.REMOVE", peerRequest(0), 0)
+	s.awaitKeepers(3)
+	must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "R3", nil))
+}
+
+// fillAccount publishes so much to a stream that its replicas use more than three quarters of a limit.
+func (s *sharedCluster) fillAccount(name string, replicas, limit int) {
+	s.t.Helper()
+	_, js := s.client()
+	for range 8 {
+		must[*jetstream.PubAck](s.t)(js.Publish(s.t.Context(), name, make([]byte, limit/10/replicas)))
+	}
+}
+
+// awaitLimit waits until a stream refuses a message that fits only if other servers are not counted.
+func (s *sharedCluster) awaitLimit(name string, size int) {
+	s.t.Helper()
+	_, js := s.client()
+	s.await("the account's limit", func() error {
+		ack, err := js.Publish(s.t.Context(), name, make([]byte, size))
+		if err == nil {
+			s.expectCode(s.conns[slices.Index(s.clients, js)], "STREAM.MSG.DELETE."+name, fmt.Sprintf(`{"seq":%d,"no_erase":true}`, ack.Sequence), 0)
+		}
+		if !isError(err, 10002) {
+			return errors.Join(errors.New("the message is not refused"), err)
+		}
+		return nil
+	})
+}
+
+// What a server had stored does not count for an account once others have replaced its replicas. [JC-60]
+func TestUsageOfARemovedServer(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 4, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 0)
+	s.fillAccount("S", 3, 2<<20)
+	s.awaitLimit("S", 600<<10)
+	gone := s.holders("S", 3)[1]
+	s.stop(indexOf(gone))
+	s.expectCode(s.system((indexOf(gone)+1)%4), "SERVER.REMOVE", peerRequest(indexOf(gone)), 0)
+	s.holders("S", 3, gone)
+	s.awaitLimit("S", 600<<10) // the new replica is counted
+	_, js := s.client()
+	s.await("room for a small message", func() error {
+		_, err := js.Publish(t.Context(), "S", nil)
+		return err
+	})
+}
+
+// Nor does what a server had in memory before it restarted. [JC-60]
+func TestUsageOfARestartedServer(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "FULL", Storage: jetstream.MemoryStorage}, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage}, 0)
+	full := s.holders("FULL", 1)[0]
+	s.holders("S", 1, full)
+	s.fillAccount("FULL", 1, 1<<20)
+	s.awaitLimit("S", 500<<10)
+	s.stop(indexOf(full))
+	s.start(indexOf(full))
+	s.holders("FULL", 1)
+	s.await("room for the message", func() error {
+		_, err := s.clients[0].Publish(t.Context(), "S", make([]byte, 500<<10))
+		return err
+	})
+}
+
+// All servers lose the meta group's files. Streams continue from their most advanced replicas, with their
+// consumers, also if one server was behind and another has lost everything. [JC-98]
+func TestStreamsOutliveTheMetaGroup(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "EMPTY", Replicas: 3}, 0)
+	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+	must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"}))
+	s.takeNext("S", "C", 1)
+	s.stop(0)
+	s.await("a message that N1 lacks", func() error {
+		_, err := s.clients[1].Publish(t.Context(), "S", nil, jetstream.WithMsgID("3"))
+		return err
+	})
+	s.await("N3 has it", func() error {
+		if n := s.readJsz(2).Messages; n != 3 {
+			return fmt.Errorf("it has %d messages", n)
+		}
+		return nil
+	})
+	s.stop(1)
+	s.stop(2)
+	s.removeList(0)
+	s.dirs[1] = t.TempDir()
+	s.removeList(2)
+	clear(s.servers)
+	for i := range s.servers {
+		s.start(i)
+	}
+	s.holders("EMPTY", 3)
+	s.holders("S", 3)
+	s.expectMessages("S", 3)
+	s.takeNext("S", "C", 2)
+	must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "EMPTY", nil))
+	for i := range s.servers {
+		s.awaitHealth(i, "", http.StatusOK, "ok")
+	}
+}
+
+// A server of the last release stores the records of removed servers without taking them for streams, and
+// can itself be removed and admitted. [JC-37]
+func TestRemovalBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
+	s.servers, s.clients, s.conns, s.dirs = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil), append(s.dirs, t.TempDir())
+	s.servers[3] = harness.StartReleased(t, "43d0fa8", s.config(3))
+	s.awaitKeepers(4)
+	s.awaitHealth(3, "", http.StatusOK, "ok")
+	system := s.system(0)
+	s.expectCode(system, "SERVER.REMOVE", peerRequest(3), 0)
+	s.awaitKeepers(3)
+	s.expectCode(system, "SERVER.ADMIT", peerRequest(3), 0)
+	s.awaitKeepers(4)
+
+	follower := (indexOf(s.readJsz(0).Meta.Leader) + 1) % 3
+	s.expectCode(system, "SERVER.REMOVE", peerRequest(follower), 0)
+	s.stop(follower)
+	s.holders("S", 3, fmt.Sprint("N", follower+1))
+	s.servers[3].Stop(t)
+	s.servers[3], s.servers[follower] = nil, nil
+	s.servers[3] = harness.StartReleased(t, "43d0fa8", s.config(3))
+	s.awaitHealth(3, "", http.StatusOK, "ok")
+	s.expectMessages("S", 3)
+	if n := s.readJsz(3).Streams; n != 1 {
+		t.Errorf("the earlier version has %d streams", n)
+	}
+}
