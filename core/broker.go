@@ -46,6 +46,7 @@ type Broker struct {
 	noStall                atomic.Bool
 	maxPayload, maxSubject atomic.Int64                // bytes; see SetSizeLimits
 	protocolLog            atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
+	streams                atomic.Pointer[Streams]     // nil unless servers share streams
 
 	// server describes this server in what it publishes itself; nil without
 	// a system account, and then nothing is traced. [T-21]

@@ -118,7 +118,7 @@ func (p *Publisher) endBurst() {
 	if b.repeats > 0 {
 		b.account.cache.Repeated(b.repeats)
 		if b.clients+len(p.links) == 0 {
-			b.account.stats.unwanted += int64(b.repeats)
+			p.dropRepeats()
 		}
 		p.forgetLinks(0)
 	}

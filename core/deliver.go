@@ -48,6 +48,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	p.addGatewayTargets(m, p.servedQueues[served:])
 	if len(p.links) > first && p.sendToLinks(first, m) {
 		delivered = true
+		if p.MayThrottle(m) {
+			p.throttleForwarded(m)
+		}
 	}
 	p.servedQueues = p.servedQueues[:served]
 	if len(p.exhausted) > 0 {

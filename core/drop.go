@@ -104,7 +104,7 @@ func (p *Publisher) dropRefused(m *Msg, why string, to *Conn) {
 // dropUnwanted counts a message without any receiver, when no other reason has been counted.
 // The server's own messages, such as events, do not count.
 func (p *Publisher) dropUnwanted(m *Msg) {
-	if !m.From.IsClient() && !m.From.IsLink() || m.Trace != nil && m.Trace.Only() {
+	if !m.From.IsClient() && !m.From.IsLink() || p.dropLeaderless(m) || m.Trace != nil && m.Trace.Only() {
 		return
 	}
 	p.dropped++

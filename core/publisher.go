@@ -57,6 +57,8 @@ type publishState struct {
 	textScratch    []byte   // scratch for the control line of one delivery
 	replyScratch   []byte   // scratch for a reply with a stored subject; see replyWithDeliver
 	deferredWork   []Worker // to run at the end of the batch
+
+	throttles []Throttle // to wait for before the next read
 }
 
 // init makes p ready.

@@ -45,6 +45,7 @@ func (c *Conn) readLoop() {
 				c.closeWithError(opErr)
 				return
 			}
+			c.publisher.awaitThrottles()
 			small = shrinkCount(small, have, len(buf))
 			have = copy(buf, buf[used:have])
 			if want := nextReadSize(len(buf), have, n, need, small); want != len(buf) {

@@ -61,7 +61,7 @@ type Options struct {
 	// MaxCalls bounds the queued API calls, MaxQuestions the read-only ones among them. [J-128]
 	MaxCalls, MaxQuestions int
 	// MaxBufferedMsgs and MaxBufferedBytes bound what waits for one stream: more is
-	// refused with 429. [J-30]
+	// refused with 429. Publishers of large messages are slowed down before that. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
 	// Use loads an account that another server asks about, and blocks until it is loaded. It is nil if
 	// all accounts are loaded at the start.

@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/cluster"
+	"github.com/midge-nats/midge/jetstream/ingress"
 	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/peers"
@@ -31,6 +32,7 @@ type sharing struct {
 	engine     *Engine
 	site       *cluster.Site
 	streams    meta.Directory
+	subjects   ingress.Index // of those streams
 	peers      *peers.Peers
 	reconciler reconcile.Loop
 	copies     member.Registry
@@ -72,6 +74,7 @@ func (e *Engine) startSharing() error {
 	sh := &sharing{engine: e, stop: make(chan struct{})}
 	sh.streams.Warn, sh.work, sh.serve = e.log.Errorf, (*request).handle, e.serveForwarded
 	sh.reconciler.Go, sh.reconciler.Reconcile = e.broker.Go, sh.reconcileStreams
+	sh.subjects.NewThrottle = sh.newThrottle
 	sh.peers = peers.New(peers.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Answer: sh.answerCall})
 	sh.regroup, sh.repeater = sh.newRegroup(), &callqueue.Repeater{Broker: e.broker, System: e.system, Stop: sh.stop}
 	var err error
@@ -82,10 +85,11 @@ func (e *Engine) startSharing() error {
 		Send:     sh.peers.SendGroups,
 		Tell:     func(m []byte) { sh.peers.Send(peers.All, m) },
 		Join:     sh.joinGroup,
-		Left:     func() { sh.streams.Clear(); sh.allListed.Store(false) }, SetBack: e.opts.Restart,
+		Left:     func() { sh.streams.Clear(); sh.subjects.Clear(); sh.allListed.Store(false) }, SetBack: e.opts.Restart,
 		Led: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishListElected(st) }) },
 		Agreed: func(k meta.Key, s *meta.Stream) {
 			sh.streams.Note(k, s)
+			sh.indexSubjects(k)
 			sh.allListed.Store(false)
 			if !s.Deleted.IsZero() {
 				sh.placer.Forget(k)
@@ -108,11 +112,13 @@ func (e *Engine) startSharing() error {
 	if err := sh.peers.Open(sh.site.NoteMember, sh.elsewhere.NoteUse, sh.site); err != nil {
 		return errors.Join(err, sh.site.Close())
 	}
+	e.broker.SetStreams(&sh.subjects)
 	return nil
 }
 
 // leaveServers hands over the list and leaves the others. No calls are sent afterwards.
 func (sh *sharing) leaveServers() {
+	sh.engine.broker.SetStreams(nil)
 	sh.reconciler.Stop()
 	if err := sh.site.Close(); err != nil {
 		sh.engine.log.Errorf("JetStream: close the list of streams: %v", err)
@@ -156,6 +162,8 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 		return answerWith(c, func(account *string) (any, *api.Error) { return sh.usage(*account), nil })
 	case callOrphans:
 		return answerWith(c, func(q *orphanQuestion) (any, *api.Error) { return sh.reportOrphans(q) })
+	case callBacklog:
+		return answerWith(c, sh.reportBacklog)
 	case regroup.Call:
 		return sh.regroup.Answer(c)
 	case member.CallMessage:

@@ -58,6 +58,9 @@ func IsWarning(text string) bool { return text == DeliveredNoSupport || text == 
 // connection may send. [T-22]
 const MaxPayload = "maximum payload exceeded"
 
+// NoLeader is the error of a stream that has the message's subject, and that no server serves.
+const NoLeader = "stream has no leader"
+
 // PublishDenied returns the ingress error of a message its connection may not
 // publish. [T-22]
 func PublishDenied(subject string) string {

@@ -31,6 +31,7 @@ const (
 	Expired                          // it has become too old in a stream
 	SubjectTooLong                   // a mapping or transform has made its subject too long
 	LinkLimit                        // another server would close the link over it
+	StreamNoLeader                   // the stream of its subject has no leader
 	reasonCount
 )
 
@@ -42,6 +43,7 @@ var names = [reasonCount]string{
 	UnknownAccount: "unknown_account", TraceDenied: "trace_denied", NoTraceSupport: "no_trace_support", Duplicate: "duplicate",
 	StreamLimits: "stream_limits", StreamRefused: "stream_refused", StreamNoInterest: "stream_no_interest", TooManyRequests: "too_many_requests",
 	MaxDeliveries: "max_deliveries", Expired: "expired", SubjectTooLong: "subject_too_long", LinkLimit: "link_limit",
+	StreamNoLeader: "stream_no_leader",
 }
 
 // String returns the name in pages and metrics.
@@ -73,6 +75,7 @@ var texts = [reasonCount]string{
 	Expired:            "it became too old in the stream",
 	SubjectTooLong:     "a mapping or transform has made its subject too long",
 	LinkLimit:          "its payload or control line is more than another server accepts",
+	StreamNoLeader:     "the stream of its subject has no leader, or its only server is away",
 }
 
 // Explain returns what the name of a reason means, "" for a name that this version does not know.

@@ -37,6 +37,7 @@ const (
 	ByMapping    Rule = "mapping"
 	ByPermission Rule = "permission"
 	ByImport     Rule = "missing import"
+	ByLeader     Rule = "no leader"
 	ByInterest   Rule = "no interest"
 )
 
@@ -86,6 +87,8 @@ type Interest interface {
 	Receivers(account, subject string) []Receiver
 	// Patterns returns the subjects that are subscribed to in an account.
 	Patterns(account string) []string
+	// Stream returns the name of the cluster's stream that has a subject, "" if none has.
+	Stream(account, subject string) string
 }
 
 // World has the rules that decide about messages.

@@ -157,3 +157,17 @@ func TestRulesOfUsers(t *testing.T) {
 		}
 	}
 }
+
+func (fakeInterest) Stream(_, subject string) string {
+	if subject == "leaderless.new" {
+		return "LEADERLESS"
+	}
+	return ""
+}
+
+func TestStreamWithoutLeader(t *testing.T) {
+	a, err := explain.New(new(conf.Options), nil, fakeInterest{}).Ask(explain.Question{Subject: "leaderless.new", Account: conf.GlobalAccount})
+	if err != nil || a.Verdict != explain.NotDelivered || a.Rule != explain.ByLeader || a.Because.Text != `stream "LEADERLESS" has its subject, but no leader` {
+		t.Errorf("got %+v, %v", a, err)
+	}
+}

@@ -18,6 +18,8 @@ type walk struct {
 	lost   *Step // a mapping that discards all of it
 	denied *Step // the missing permission for the subject after a mapping
 	passed bool  // it was published, under one subject at least
+
+	stream string // that has the subject of the message, "" for none
 }
 
 // maxCrossings bounds chains of imports, as a server does.
@@ -193,6 +195,9 @@ func (k *walk) deliverIn(acc *conf.Account, subj string, by []*conf.Import) {
 				k.answer.Receivers = append(k.answer.Receivers, r)
 			}
 		}
+		if name := w.interest.Stream(acc.Name, subj); name != "" {
+			k.stream = name
+		}
 		return
 	}
 	k.mayReceive(acc.Name, subj)
@@ -330,6 +335,8 @@ func (k *walk) setVerdict(acc *conf.Account) {
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
 	case len(a.Receivers) > 0:
 		k.refuse(ByPermission, conf.Pos{}, "nobody who subscribes may receive it")
+	case k.stream != "":
+		k.refuse(ByLeader, conf.Pos{}, "stream %q has its subject, but no leader", k.stream)
 	case len(missing) > 0:
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByImport, &missing[0]
 	case k.world.interest == nil:

@@ -118,6 +118,7 @@ var graph = []layer{
 	},
 	{packages: []string{"jetstream/dedupe"}},
 	{packages: []string{"jetstream/upkeep"}, may: []string{"internal/garbage", "jetstream/store"}},
+	{packages: []string{"jetstream/ingress"}, may: []string{"core", "internal/sublist"}},
 	{packages: []string{"jetstream/republish"}, may: []string{"internal/subject", "jetstream/api", "jetstream/clock", "jetstream/lifecycle", "jetstream/store"}},
 	{packages: []string{"jetstream/entry"}, may: []string{"jetstream/api", "jetstream/dedupe", "jetstream/layout", "jetstream/replica", "jetstream/store/..."}},
 	{ // Archives and their way to a client and back; knows no streams.
@@ -127,7 +128,7 @@ var graph = []layer{
 	{ // One copy of a stream. What it needs of its account is an interface.
 		packages: []string{"jetstream/stream"},
 		may: join(helpers, "core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/clock", "jetstream/advisory", "jetstream/layout", "jetstream/lifecycle",
-			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "jetstream/republish", "jetstream/upkeep", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
+			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "jetstream/ingress", "jetstream/republish", "jetstream/upkeep", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
 	},
 	{packages: []string{"jetstream/direct"}, may: []string{"core", "jetstream/api", "jetstream/republish", "jetstream/store", "jetstream/stream", "protocol"}},
 	{packages: []string{"jetstream/member"}, may: []string{"core", "internal/gatewayreply", "internal/group", "jetstream/api", "jetstream/entry", "jetstream/peers", "jetstream/quorum", "jetstream/replica", "jetstream/store/...", "jetstream/stream"}},

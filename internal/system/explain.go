@@ -95,6 +95,15 @@ func receiver(sub *core.Subscription, subject string) explain.Receiver {
 	return r
 }
 
+// Stream names the cluster's stream that has a subject.
+func (b subscribed) Stream(account, subject string) string {
+	acc := b.broker.LookupAccount(account)
+	if acc == nil {
+		return ""
+	}
+	return b.broker.FindStream(acc, []byte(subject))
+}
+
 // Patterns lists what clients and other servers subscribe to.
 func (b subscribed) Patterns(account string) (list []string) {
 	acc := b.broker.LookupAccount(account)

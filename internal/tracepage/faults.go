@@ -31,6 +31,7 @@ var faults = map[string]fault{
 	"maximum messages exceeded":             {"", "full", "it has as many messages as its max_msgs allows"},
 	"maximum bytes exceeded":                {"", "full", "the message does not fit into its max_bytes"},
 	"maximum messages per subject exceeded": {"", "full", "it has as many messages of this subject as its max_msgs_per_subject allows"},
+	trace.NoLeader:                          {"", "no leader", "it has no leader, or its only server is away"},
 	trace.MaxPayload:                        {explain.ByLimit, "too large", "the message is larger than its sender may send"},
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/jetstream/consumer"
+	"github.com/midge-nats/midge/jetstream/ingress"
 	"github.com/midge-nats/midge/jetstream/origin"
 	"github.com/midge-nats/midge/trace"
 )
@@ -70,14 +71,18 @@ type inbox struct {
 	ready              chan struct{}
 	maxItems, maxBytes int // of publishes; see limitOf
 
-	mu     sync.Mutex // guards the fields below
-	items  []item
-	chunks [][]byte // in use by items; the last one is being filled
-	free   [][]byte
-	bytes  int
-	most   int  // most blocks taken by one turn since the last shrink
-	woken  bool // the goroutine has been signalled for these items
-	closed bool
+	throttleOnce sync.Once         // makes throttle, which most streams never need
+	throttle     *ingress.Throttle // of the publishers on this server
+
+	mu       sync.Mutex // guards the fields below
+	items    []item
+	chunks   [][]byte // in use by items; the last one is being filled
+	free     [][]byte
+	bytes    int
+	received int64 // bytes ever enqueued
+	most     int   // most blocks taken by one turn since the last shrink
+	woken    bool  // the goroutine has been signalled for these items
+	closed   bool
 }
 
 func newInbox(maxItems, maxBytes int) *inbox {
@@ -104,6 +109,7 @@ func (b *inbox) enqueue(it item, later bool) bool {
 		it.payload, _ = copyInto(it.payload, mem)
 	}
 	b.bytes += n
+	b.received += int64(n)
 	b.items = append(b.items, it)
 	wake := !b.woken && (!later || len(b.items) > fewItems)
 	b.woken = b.woken || wake
@@ -112,6 +118,13 @@ func (b *inbox) enqueue(it item, later bool) bool {
 		b.signal()
 	}
 	return true
+}
+
+// backlog returns how far the stream is behind its publishers, and false once the inbox is closed.
+func (b *inbox) backlog() (ingress.Backlog, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return ingress.Backlog{Received: b.received, Queued: int64(b.bytes), Limit: int64(b.maxBytes)}, !b.closed
 }
 
 // copyInto copies b to the front of mem and returns the copy and the rest.

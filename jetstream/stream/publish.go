@@ -52,6 +52,9 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 		r.Hold()
 	}
 	if s.inbox.enqueue(it, p.DeferClientWork(s)) {
+		if p.MayThrottle(m) {
+			s.throttle(p, m.Size())
+		}
 		return true
 	}
 	gone := s.stopping.Load()

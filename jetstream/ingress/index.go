@@ -1,0 +1,97 @@
+package ingress
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/sublist"
+)
+
+// Index finds the streams of a system by subject. It implements core.Streams. Any goroutine may use
+// it.
+type Index struct {
+	// NewThrottle returns the throttle of a stream. It is immutable.
+	NewThrottle func(account, stream string) *Throttle
+
+	mu       sync.RWMutex // guards the field below
+	accounts map[string]*accountIndex
+}
+
+// accountIndex is the streams of one account that have subjects.
+type accountIndex struct {
+	byName    map[string]*entry
+	bySubject *sublist.Sublist[*entry]
+}
+
+// entry is a stream in the index.
+type entry struct {
+	name     string
+	subjects []string // guarded by Index.mu
+	throttle *Throttle
+}
+
+// Set records the subjects of a stream, none for one that was deleted.
+func (x *Index) Set(account, stream string, subjects []string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	a := x.accounts[account]
+	if a == nil {
+		a = &accountIndex{byName: make(map[string]*entry), bySubject: sublist.New[*entry]()}
+	}
+	e := a.byName[stream]
+	if e == nil {
+		e = &entry{name: stream, throttle: x.NewThrottle(account, stream)}
+	}
+	for _, subj := range e.subjects {
+		a.bySubject.Remove(subj, "", e)
+	}
+	e.subjects = slices.Clone(subjects)
+	for _, subj := range subjects {
+		_ = a.bySubject.Insert(subj, "", e) // an invalid subject matches no message
+	}
+	if a.byName[stream] = e; len(subjects) == 0 {
+		delete(a.byName, stream)
+	}
+	if x.accounts == nil {
+		x.accounts = make(map[string]*accountIndex)
+	}
+	if x.accounts[account] = a; len(a.byName) == 0 {
+		delete(x.accounts, account)
+	}
+}
+
+// Clear forgets all streams.
+func (x *Index) Clear() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.accounts = nil
+}
+
+// find returns the stream that has a subject, nil if none has. The subjects of streams do not overlap.
+func (x *Index) find(account string, subject []byte) *entry {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if a := x.accounts[account]; a != nil {
+		if found := a.bySubject.Match(subject).Plain; len(found) > 0 {
+			return found[0]
+		}
+	}
+	return nil
+}
+
+// Find implements core.Streams.
+func (x *Index) Find(acc *core.Account, subject []byte) string {
+	if e := x.find(acc.Name(), subject); e != nil {
+		return e.name
+	}
+	return ""
+}
+
+// Forwarded implements core.Streams.
+func (x *Index) Forwarded(acc *core.Account, subject []byte, size int) core.Throttle {
+	if e := x.find(acc.Name(), subject); e != nil && e.throttle.Add(size) {
+		return e.throttle
+	}
+	return nil
+}
