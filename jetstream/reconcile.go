@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/reconcile"
+	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -126,6 +127,7 @@ func (p *pass) observe(k meta.Key, want *meta.Listing) *reconcile.Local {
 	}
 	have.Replica = &reconcile.Replica{
 		Group: m.Group(), Members: m.Wanted(), Removed: m.Ended(), LeftOut: m.LeftOut(), Failed: isDueToReopen(m), Leads: m.Leadership().Leads,
+		Leaderless: m.LacksLeader(registrar.ElectionPatience),
 	}
 	if have.Replica.Leads && want != nil && want.Settings != nil {
 		others := m.Copies()

@@ -46,6 +46,8 @@ type Replica struct {
 	LeftOut bool     // the group has gone on without it, so its data may differ
 	Failed  bool     // and is due to be reopened
 	Leads   bool
+	// Leaderless is set if it has known no leader for longer than an election takes.
+	Leaderless bool
 	// Of a leader: for how long it has been the only member, and the result of Difference.
 	Alone      time.Duration
 	Difference string
@@ -151,6 +153,8 @@ func nextForUnreplicated(want *meta.Listing, have *Local) Step {
 func nextForReplica(want *meta.Listing, have *Local, assigned bool) Step {
 	r := have.Replica
 	switch {
+	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed: // its peers have lost their disks
+		return Step{Replace, "another stream has taken its name"}
 	case want.Group == "" && assigned:
 		return nextForLeader(want, have) // the group was being dissolved
 	case r.Removed && !r.LeftOut && !assigned:

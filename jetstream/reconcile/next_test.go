@@ -85,6 +85,7 @@ func TestNext(t *testing.T) {
 		{"of an earlier group", r3, replica("id", Replica{Group: "F"}), Replace},
 		{"its group was dissolved elsewhere", assign("", 1, other), replica("id", Replica{Group: "G"}), Replace},
 		{"the name is another stream's", assign("", 1, other), replica("old", Replica{Group: "F"}), Wait},
+		{"and its own group is gone", assign("", 1, other), Local{Account: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, Replace},
 		{"a learner lags", r3, replica("id", Replica{Group: "G", Members: all, Leads: true, Difference: "N3"}), Wait},
 		{"too few servers", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all, Leads: true}), Complete},
 		{"too few servers, follower", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all}), Done},

@@ -1,12 +1,16 @@
 package jetstream_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -235,4 +239,36 @@ func TestRemovalBesideTheLastRelease(t *testing.T) {
 	if n := s.readJsz(3).Streams; n != 1 {
 		t.Errorf("the earlier version has %d streams", n)
 	}
+}
+
+// Two of three servers return with empty disks while the third is away, and a stream's name is used again.
+// The third keeps its replica of the former stream aside, is healthy, and can have one of the new stream. [JC-95]
+func TestNameUsedAgainAfterTwoDisksWereLost(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.fill(s.clients[0], "S", 3)
+	for i := range s.servers {
+		s.stop(i)
+	}
+	clear(s.servers)
+	for i := range 2 {
+		s.dirs[i] = t.TempDir()
+		s.start(i)
+	}
+	s.expectCode(s.conns[0], "STREAM.CREATE.S", `{"name":"S"}`, 0)
+	s.start(2)
+	s.awaitKeepers(3)
+	var aside []string
+	harness.Within(t, 30*time.Second, "the former replica is kept aside", func() bool {
+		aside = must[[]string](t)(filepath.Glob(filepath.Join(s.folder(2, "S.aside-*"), "*", "*.seg")))
+		return len(aside) > 0
+	})
+	if n := bytes.Count(must[[]byte](t)(os.ReadFile(aside[0])), []byte("text of S")); n != fillCount {
+		t.Errorf("N3 has kept %d messages of the former stream, want %d", n, fillCount)
+	}
+	for i := range s.servers {
+		s.awaitHealth(i, "", http.StatusOK, "ok")
+	}
+	s.scale(jetstream.StreamConfig{Name: "S"}, 3)
+	s.expectMessages("S", 0)
 }
