@@ -117,9 +117,9 @@ func (a *Account) ServiceImports() []*ServiceImport {
 // in a header.
 //
 // The server where a request entered does that: one that came by a route or gateway has
-// been through the import already.
+// been through the import already, unless it was addressed to this server as a reply.
 func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
-	if offeredToGateways&(1<<m.From) == 0 || p.passedThrough(im) {
+	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.passedThrough(im) {
 		return false
 	}
 	n := p.Push()
@@ -141,6 +141,12 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 	}
 	p.popImport(n)
 	return delivered
+}
+
+// isGatewayAck reports whether m is an acknowledgement or a flow control response that another
+// cluster has sent to a mapped reply, as it does while a consumer is new. [G-35]
+func (m *Msg) isGatewayAck() bool {
+	return m.ToGateways && (hasPrefix(m.Subject, ackPrefix) || m.Account.classify(m.Subject) == classFlowControl)
 }
 
 // traceRequest records the import in the message's trace, if it has one, and reports whether
