@@ -52,6 +52,7 @@ type Conn struct {
 	sendPermissions atomic.Pointer[access.Permissions] // what may be sent over a link; nil for anything
 	tracksReplies   atomic.Bool                        // permissions have allow_responses
 	remoteTraces    atomic.Bool                        // the other server of a link traces messages
+	remoteIntents   atomic.Bool                        // the other server of a link reads the marks of intents
 	receivedTraffic atomicTraffic
 	name            atomic.Pointer[string]
 	connect         atomic.Pointer[protocol.Connect] // nil before CONNECT

@@ -17,8 +17,8 @@ import (
 //
 // Permissions are checked where a client or leafnode publishes. The server's own messages have
 // none, and users choose many of their subjects: replies, deliver subjects, republish and trace
-// destinations. The server that creates such a message has to stop it, because on a link it looks
-// like any other. [P-31] [P-32]
+// destinations. The server that creates such a message stops it, and again after each import; see
+// intent_mark.go for imports on other servers. [P-31] [P-32]
 
 // Intent is why a message is published. It limits the reserved subjects that the message reaches.
 type Intent uint8

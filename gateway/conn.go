@@ -145,6 +145,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	}
 	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
+	c.conn.SetRemoteIntents(info.Intents)
 }
 
 // formatWithoutOrigin writes control lines for a gateway that does not know LMSG.

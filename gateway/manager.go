@@ -232,7 +232,7 @@ func (m *Manager) info() []byte {
 		GitCommit: base.GitCommit, Headers: true, MaxPayload: base.MaxPayload, AuthRequired: m.settings().Username != "",
 		TLSRequired: m.settings().TLS != nil, TLSVerify: m.settings().TLS != nil, Gateway: m.settings().Name,
 		GatewayURLs: m.clusterURLs(), GatewayURL: m.URL(), GatewayNewReply: true, GatewayIOM: true, GatewayOrigin: true,
-		CanStaple: m.settings().TLS != nil,
+		CanStaple: m.settings().TLS != nil, Intents: true,
 	}
 	i.Host, i.Port = m.address()
 	i.MaxControlLine = protocol.AnnouncedControlLine(m.settings().MaxControlLine)

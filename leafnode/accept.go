@@ -181,6 +181,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	payload := cmp.Or(said.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.SetLink(protocol.AppendLeafMsg, said.Headers, said.Protocol >= trace.Level)
+	c.conn.SetRemoteIntents(said.Intents)
 	c.setPeerLimits(said.Version, payload, said.MaxControlLine)
 	info := c.connectInfo(grant)
 	c.conn.Send(info.Marshal())

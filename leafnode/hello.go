@@ -24,6 +24,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	said := protocol.LinkConnect{
 		ServerID: own.ServerID, Cluster: m.deps.Cluster(), IsHub: r.Hub, DenyPub: r.DenyImports,
 		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.mode, RemoteAccount: r.Account,
+		Intents: true,
 	}
 	said.Name, said.Version, said.Headers, said.Protocol = own.ServerName, own.Version, true, trace.Level
 	said.MaxPayload, said.MaxControlLine = c.conn.MaxPayload(), protocol.AnnouncedControlLine(m.settings().MaxControlLine)
@@ -36,6 +37,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	c.cluster, c.isolated = info.Cluster, r.Isolate
 	c.conn.SetName(info.ServerName)
 	c.conn.SetLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
+	c.conn.SetRemoteIntents(info.Intents)
 	c.setPeerLimits(info.Version, info.MaxPayload, info.MaxControlLine)
 	c.conn.Send(said.Marshal())
 	if !info.InfoOnConnect {

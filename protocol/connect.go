@@ -82,6 +82,8 @@ type LinkConnect struct {
 	// The limits of a leafnode of midge, in bytes; see Info.
 	MaxPayload     int64 `json:"max_payload,omitempty"`
 	MaxControlLine int   `json:"max_control_line,omitempty"`
+	// Intents is Info.Intents of a leafnode.
+	Intents bool `json:"midge_intents,omitempty"`
 }
 
 // ParseLinkConnect reads the argument of CONNECT on a link. It differs from

@@ -51,6 +51,9 @@ type Info struct {
 	// CanStaple is midge's own, on routes and gateways with TLS: the sender is not one of
 	// the releases that could not staple. [V-11]
 	CanStaple bool `json:"midge_can_staple,omitempty"`
+	// Intents is midge's own, on links: the sender reads the queue names that mark a
+	// server's own messages. [P-31]
+	Intents bool `json:"midge_intents,omitempty"`
 
 	// Routes. [route.md 3.1]
 	LeafOrigin      bool   `json:"lnoc,omitempty"`
@@ -69,8 +72,8 @@ type Info struct {
 	GatewayCmd        int      `json:"gateway_cmd,omitempty"`
 	GatewayCmdPayload []byte   `json:"gateway_cmd_payload,omitempty"` // base64 of the account name
 	GatewayNewReply   bool     `json:"gateway_nrp,omitempty"`
-	GatewayIOM        bool     `json:"gateway_iom,omitempty"`    // every account is interest-only
-	GatewayOrigin     bool     `json:"gateway_origin,omitempty"` // midge's own: takes LMSG [G-41]
+	GatewayIOM        bool     `json:"gateway_iom,omitempty"`  // every account is interest-only
+	GatewayOrigin     bool     `json:"midge_origin,omitempty"` // midge's own: takes LMSG [G-41]
 
 	// Leafnodes. [leafnode.md 2.1]
 	LeafURLs      []string `json:"leafnode_urls,omitempty"`

@@ -42,7 +42,7 @@ type Parser struct {
 	// advertised lnocu, or ln.
 	UnsubOrigin bool
 	// GatewayOrigin is set if this gateway link carries LMSG as a route does: both sides
-	// advertised gateway_origin. [G-41]
+	// advertised midge_origin. [G-41]
 	GatewayOrigin bool
 
 	// Results, valid until the next call. An operation sets the fields that

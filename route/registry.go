@@ -58,6 +58,7 @@ func (c *Conn) setFormat(info *protocol.Info) {
 	}
 	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
+	c.conn.SetRemoteIntents(info.Intents)
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin
 }
 

@@ -28,7 +28,8 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	m := pub.Push()
 	m.Account, m.Subject = acc, p.Subject
 	m.SetReply(p.Reply)
-	m.Queues, m.QueuesOnly, m.Origin = p.Queues, true, p.Origin
+	m.SetQueues(p.Queues)
+	m.Origin = p.Origin
 	m.Wire, m.SizeText = p.Wire, p.SizeText
 	process := true
 	if p.HdrLen > 0 {

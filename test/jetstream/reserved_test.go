@@ -96,12 +96,12 @@ var outputs = map[string]struct {
 }
 
 // Whatever the server publishes to a subject that a user chose is no API request: not in the user's
-// account, not through an import and not in the domain of a hub. [P-31]
+// account, not through an import, and not at a hub, by its domain or by its import. [P-31]
 func TestServerOutputIsNoRequest(t *testing.T) {
 	t.Parallel()
 	const alias = "OTHER.API.STREAM.DELETE.VICTIM"
 	for name, way := range outputs {
-		for target, to := range map[string]string{"own account": "$JS.API.STREAM.DELETE.VICTIM", "import": alias, "hub": "$JS.hub.API.STREAM.DELETE.VICTIM"} {
+		for target, to := range map[string]string{"own account": "$JS.API.STREAM.DELETE.VICTIM", "import": alias, "hub": "$JS.hub.API.STREAM.DELETE.VICTIM", "import at the hub": alias} {
 			if way.reply && to != alias {
 				continue
 			}
@@ -109,12 +109,12 @@ func TestServerOutputIsNoRequest(t *testing.T) {
 				t.Parallel()
 				victims := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }, %s`, t.TempDir(), twoAccounts))
 				srv, owner := victims, "admin"
-				switch target {
-				case "import":
+				if to == alias {
 					owner = "other"
-				case "hub":
+				}
+				if strings.HasSuffix(target, "hub") {
 					srv = harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: leaf }, %s
-						leafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`, t.TempDir(), twoAccounts, victims.LeafAddr()))
+						leafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`, t.TempDir(), strings.Replace(twoAccounts, apiImport, "", 1), victims.LeafAddr()))
 				}
 				admin, app := harness.Connect(t, victims, nats.UserInfo(owner, "p")), harness.Connect(t, srv, nats.UserInfo("app", "p"))
 				harness.Reaches(t, app, harness.Connect(t, victims, nats.UserInfo("admin", "p")), "linked")
@@ -127,7 +127,7 @@ func TestServerOutputIsNoRequest(t *testing.T) {
 				way.send(t, srv, app, to)
 				harness.Until(t, "the server drops its message", func() bool {
 					callAPI(t, admin, "STREAM.INFO.VICTIM", "")
-					return deniedPublishes(t, srv) > 0
+					return deniedPublishes(t, srv)+deniedPublishes(t, victims) > 0
 				})
 				callAPI(t, admin, "STREAM.INFO.VICTIM", "")
 			})
@@ -135,12 +135,14 @@ func TestServerOutputIsNoRequest(t *testing.T) {
 	}
 }
 
+const apiImport = `{service: {account: B, subject: "$JS.API.>"}, to: "OTHER.API.>"}, `
+
 // twoAccounts has the user app, who may delete no stream, in an account that imports another's API.
 const twoAccounts = `accounts {
 	A {
 		jetstream: enabled
 		users: [{user: admin, password: p}, {user: app, password: p, permissions: {publish: {deny: ["$JS.API.STREAM.DELETE.>", "$JS.*.API.STREAM.DELETE.>", "OTHER.>"]}}}]
-		imports: [{service: {account: B, subject: "$JS.API.>"}, to: "OTHER.API.>"}, {service: {account: B, subject: echo}}]
+		imports: [` + apiImport + `{service: {account: B, subject: echo}}]
 	}
 	B { jetstream: enabled, users: [{user: other, password: p}], exports: [{service: "$JS.API.>"}, {service: echo}] }
 }`
