@@ -44,6 +44,7 @@ func (o *Options) ineffective() *findings {
 	f.clientUsers(o)
 	f.operators(o)
 	f.otherUsers(o)
+	f.linkPasswords(o)
 	f.clientTLS(o)
 	f.otherTLS(o)
 	_, mqtt := o.places["mqtt"]

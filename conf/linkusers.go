@@ -1,6 +1,11 @@
 package conf
 
-import "slices"
+import (
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+)
 
 // LinkUser is a user and password with which other servers open routes or gateways.
 type LinkUser struct{ Username, Password string }
@@ -32,7 +37,12 @@ func decodeLinkPassword(d *decoder, a *authBlock, f *field) {
 	case len(list) == 0:
 		d.fail(f.Pos, "%s is an empty list: give at least one password", f.Key)
 	default:
-		a.passwords = d.strings(f)
+		for _, w := range d.words(f) {
+			if w.text == "" {
+				d.fail(w.pos, "%s has an empty entry, which would admit a server without a password: remove it", f.Key)
+			}
+			a.passwords = append(a.passwords, w.text)
+		}
 	}
 }
 
@@ -61,8 +71,12 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 		var u LinkUser
 		before := len(d.problems)
 		decodeBlock(d, linkUserFields, &u, t, unknownTop)
-		if len(d.problems) == before && u.Username == "" {
+		switch {
+		case len(d.problems) > before:
+		case u.Username == "":
 			d.fail(entryPos(n, t), "User entry requires a user")
+		case u.Password == "":
+			d.fail(entryPos(n, t), "User entry would admit a server without a password: give it one")
 		}
 		a.others = append(a.others, u)
 	}
@@ -86,4 +100,41 @@ func (d *decoder) collectLinkUsers(a *authBlock, at place, who string) {
 		a.user, a.password = a.others[0].Username, a.others[0].Password
 		a.others = slices.Clone(a.others[1:])
 	}
+}
+
+// bcryptHash matches the beginning of a password that is stored as a hash. [A-5]
+var bcryptHash = regexp.MustCompile(`^\$2[abxy]\$\d\d\$`)
+
+func (u LinkUser) hashed() bool { return bcryptHash.MatchString(u.Password) }
+
+func hasCredentials(urls []*url.URL) bool {
+	return slices.ContainsFunc(urls, func(u *url.URL) bool { return u != nil && u.User != nil })
+}
+
+// linkPasswords judges the passwords of routes and gateways. A hash cannot be presented to another
+// server, but hashes alone are an ordinary set-up as long as the URLs have the credentials.
+func (f *findings) linkPasswords(o *Options) {
+	judge := func(path string, users []LinkUser, inURLs, needed bool) {
+		if len(users) > 1 && slices.ContainsFunc(users, func(u LinkUser) bool { return u.Password == "" }) {
+			f.refused = append(f.refused, Problem{Pos: f.places[path],
+				Text: fmt.Sprintf("%q has an empty password among others, which would admit a server without a password: remove it", path)})
+		}
+		if len(users) == 0 || !users[0].hashed() {
+			return
+		}
+		hasPlain := slices.ContainsFunc(users, func(u LinkUser) bool { return !u.hashed() })
+		if needed || hasPlain || len(users) > 1 && !inURLs {
+			f.warnings = append(f.warnings, Problem{Pos: f.places[path], Text: fmt.Sprintf("the first password of %q is a bcrypt hash, "+
+				"which other servers refuse when this one presents it: put a plain password first, or list every server in a URL with credentials", path)})
+		}
+	}
+	judge("cluster.authorization", o.Cluster.Users(), hasCredentials(o.Routes), false)
+	var inURLs, needed bool
+	for _, r := range o.Gateway.Gateways {
+		if r != nil && r.Name != o.Gateway.Name { // a shared list names this cluster too
+			has := hasCredentials(r.URLs)
+			inURLs, needed = inURLs || has, needed || !has
+		}
+	}
+	judge("gateway.authorization", o.Gateway.Users(), inURLs, needed)
 }
