@@ -21,6 +21,10 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 			return
 		}
 	}
+	if !m.deps.Trust.Keeps(c.conn) {
+		c.conn.Discard(protocol.TLSHandshakeFailure)
+		return
+	}
 	c.Parser.ConnectFirst = true // [G-2]
 	c.urls = m.clusterURLs()
 	c.conn.Send(m.info())
@@ -136,13 +140,15 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 	}
 	c.stopTimer()
 	c.setInfo(info)
-	c.login.Present(c.conn, c.hello)
+	if !c.login.Present(c.conn, c.hello, m.deps.Trust) {
+		return link.CloseSilently(protocol.TLSHandshakeFailure)
+	}
 	c.conn.Send(m.info())
 	if !m.registerOutbound(c) {
 		return link.CloseSilently(protocol.WrongGateway)
 	}
 	c.registered.Store(true)
-	c.login.Present(c.conn, c.hello) // a reload may have changed the credentials meanwhile
+	c.login.Present(c.conn, c.hello, m.deps.Trust) // a reload may have changed the credentials meanwhile
 	m.deps.Broker.Log().Noticef("%s - Outbound gateway connection to %q (%s) registered", c.conn, want, info.ServerID)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)

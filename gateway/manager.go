@@ -25,6 +25,8 @@ type Deps struct {
 	System func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
+	// Trust checks another server's certificate against the current options. It may be nil.
+	Trust link.Trust
 	// CheckStaple returns an error if another server, by its first INFO, should have stapled.
 	// It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error
@@ -87,11 +89,11 @@ func New(deps Deps, s *Settings) *Manager {
 func (m *Manager) settings() *Settings { return m.current.Load() }
 
 // Apply installs new settings, in which only certificates and credentials may differ. Outbound
-// connections present changed credentials at once. [C-18]
+// connections present changed credentials at once, or are closed if no longer trusted. [C-18]
 func (m *Manager) Apply(next *Settings) {
 	m.current.Store(next)
 	for _, c := range m.Outbound() {
-		c.login.Present(c.conn, c.hello)
+		c.login.Present(c.conn, c.hello, m.deps.Trust)
 	}
 }
 

@@ -32,6 +32,10 @@ func (m *Manager) Accept(nc net.Conn) {
 		c.conn.Discard(protocol.TLSHandshakeFailure)
 		return
 	}
+	if !m.deps.Trust.Keeps(c.conn) {
+		c.conn.Discard(protocol.TLSHandshakeFailure)
+		return
+	}
 	c.Parser.ConnectFirst = true
 	c.timer.Store(time.AfterFunc(or(m.settings().AuthTimeout, defaultAuthTimeout), func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	c.conn.Serve()

@@ -23,6 +23,8 @@ type Deps struct {
 	// Authenticate finds what a spoke is granted. An error that is a *protocol.Error is
 	// sent to it. [leafnode.md 5]
 	Authenticate func(c *core.Conn, said *protocol.LinkConnect) (*core.Grant, error)
+	// Trust checks another server's certificate against the current options. It may be nil.
+	Trust link.Trust
 	// Account brings the account of a remote into use. It may have to be fetched.
 	Account func(name string) (*core.Account, error)
 	// WebURLs are where spokes reach the cluster by WebSocket; nil for nowhere.

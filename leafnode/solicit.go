@@ -171,6 +171,10 @@ func (d *dialer) connect() (*Conn, error) {
 	if tc != nc {
 		c.conn.SetTransport(tc)
 	}
+	if !d.manager.deps.Trust.Keeps(c.conn) {
+		c.conn.Discard(protocol.TLSHandshakeFailure)
+		return nil, errDistrusted
+	}
 	d.addDiscovered(info)
 	if err := c.sendConnect(info, u); err != nil {
 		c.conn.Discard(protocol.AuthenticationFailure)
@@ -204,6 +208,9 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 
 // errHandshake marks the errors of the TLS handshake.
 var errHandshake = errors.New("tls handshake")
+
+// errDistrusted is the error for a hub that lost its trust in a reload during the handshake.
+var errDistrusted = errors.New("the hub's certificate is no longer trusted")
 
 // errWrongPort is the error for a dialed port that is no leafnode port.
 var errWrongPort = errors.New("attempted to connect to wrong port")

@@ -25,6 +25,10 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		}
 		c.conn.SetTransport(tc)
 	}
+	if !m.deps.Trust.Keeps(c.conn) {
+		c.conn.Discard(protocol.TLSHandshakeFailure)
+		return
+	}
 	c.Parser.ConnectFirst = true
 	info := m.info()
 	c.conn.Send(info.Marshal())
@@ -54,7 +58,10 @@ func (m *Manager) serveDialed(nc net.Conn, t *target) *Conn {
 		c.conn.SetTransport(tc)
 	}
 	c.connected = true
-	c.login.Present(c.conn, c.hello)
+	if !c.login.Present(c.conn, c.hello, m.deps.Trust) {
+		c.conn.Discard(protocol.TLSHandshakeFailure)
+		return c
+	}
 	c.awaitInfo()
 	c.conn.Serve()
 	return c

@@ -23,6 +23,8 @@ type Deps struct {
 	System func() *core.Account
 	// Authorize checks the credentials of another server.
 	Authorize func(user, password string) bool
+	// Trust checks another server's certificate against the current options. It may be nil.
+	Trust link.Trust
 	// CheckStaple returns an error if another server, by its first INFO, should have stapled.
 	// It may be nil.
 	CheckStaple func(*core.Conn, *protocol.Info) error

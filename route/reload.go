@@ -41,10 +41,11 @@ func (m *Manager) Apply(next *Settings) {
 }
 
 // renewLogin presents changed credentials on a dialed connection, so that it outlives the old
-// ones. It does nothing during the handshake, while compression may be starting.
+// ones, or closes it if the other server is no longer trusted. It does nothing during the handshake,
+// while compression may be starting.
 func (c *Conn) renewLogin() {
 	if c.url != nil && c.open.Load() {
-		c.login.Present(c.conn, c.hello)
+		c.login.Present(c.conn, c.hello, c.manager.deps.Trust)
 	}
 }
 

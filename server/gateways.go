@@ -19,7 +19,7 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 	return gateway.New(gateway.Deps{
 		Broker: s.broker, Info: newInfo(s.baseInfo), System: s.systemAccount, ClusterURLs: s.gatewayURLs, InCluster: s.inCluster,
 		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
-		CheckStaple: s.stapleCheck(revocation.Gateway),
+		CheckStaple: s.stapleCheck(revocation.Gateway), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
 			return acceptsLink(s.getOpts().Gateway.Users(), user, password)
 		},

@@ -33,7 +33,7 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.Proxied) (*leaf
 	own := &leafAuth{server: s, next: authenticator}
 	return leafnode.New(leafnode.Deps{
 		Broker: s.broker, Info: newInfo(s.fullInfo), WebURLs: s.clusterWebAddrs, OtherURLs: s.otherLeafAddrs, Authenticate: own.authenticate, System: s.systemAccount,
-		Account: s.usedAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, Gateways: opts.Gateway.Name != "",
+		Trust: s.keepIfTrusted, Account: s.usedAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, Gateways: opts.Gateway.Name != "",
 	}, set), nil
 }
 

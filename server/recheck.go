@@ -33,83 +33,105 @@ func ownCredentials(users []conf.LinkUser) (user, password string) {
 	return users[0].Username, users[0].Password
 }
 
-// closeStaleConnections closes what the new options would not let in: routes and gateways whose
-// password or certificate no longer holds, and any connection whose key is no longer pinned. It
-// runs after the links have their new settings, so that a handshake in progress is checked either
-// here or against those. [C-18]
-func (s *Server) closeStaleConnections(old, next *Options) {
-	var gatewayURLs []*url.URL
-	for _, r := range next.Gateway.Gateways {
-		gatewayURLs = append(gatewayURLs, r.URLs...)
-	}
-	routes := newLinkPort(next.Cluster.Users(), old.Cluster.TLSConfig, next.Cluster.TLSConfig, next.Cluster.TLSBlock, next.Routes)
-	gateways := newLinkPort(next.Gateway.Users(), old.Gateway.TLSConfig, next.Gateway.TLSConfig, next.Gateway.TLSBlock, gatewayURLs)
-	s.broker.Conns(func(c *core.Conn) bool {
-		err := checkPinned(c, next)
-		switch peer := c.Peer().(type) {
-		case *route.Conn:
-			err = errors.Join(err, routes.check(c, peer.Presented()))
-		case *gateway.Conn:
-			err = errors.Join(err, gateways.check(c, peer.Presented()))
-		}
-		if err != nil {
-			s.log.Warnf("%s - Closing the connection after the reload: %v", c, err)
-			c.Fail(protocol.ErrAuthorization)
-		}
-		return true
-	})
-}
-
-// linkPort is what the port of routes or gateways requires of other servers.
-type linkPort struct {
-	users     []conf.LinkUser
-	accepted  map[link.Credentials]bool // a pool of routes costs one bcrypt comparison
-	tls       *tls.Config
-	newIssuer bool       // the certificate authorities have changed
-	known     []*url.URL // nil if a certificate may name any host
-}
-
-func newLinkPort(users []conf.LinkUser, old, next *tls.Config, block *conf.TLS, urls []*url.URL) *linkPort {
-	p := &linkPort{users: users, accepted: make(map[link.Credentials]bool), tls: next}
-	p.newIssuer = next != nil && (old == nil || !old.ClientCAs.Equal(next.ClientCAs))
-	if block != nil && block.KnownURLs {
-		p.known = append([]*url.URL{}, urls...)
-	}
-	return p
-}
-
 var (
 	errStalePassword = errors.New("its user and password are no longer accepted")
 	errNoCertificate = errors.New("it has no certificate, and TLS is required now")
 )
 
-// check returns why a connection would not be accepted now. presented is nil for one that this
-// server dialed, or that has yet to send CONNECT.
-func (p *linkPort) check(c *core.Conn, presented *link.Credentials) error {
-	if presented == nil {
+// closeStaleConnections closes what the new options would not let in: routes and gateways whose
+// password no longer holds, and any connection whose certificate is no longer trusted. Links that
+// are still in their TLS handshake, or are about to present credentials, call keepIfTrusted
+// themselves. [C-18]
+func (s *Server) closeStaleConnections(old, next *Options) {
+	routes, gateways := passwordCheck(next.Cluster.Users()), passwordCheck(next.Gateway.Users())
+	s.broker.Conns(func(c *core.Conn) bool {
+		var presented *link.Credentials // nil unless it is an accepted link that has sent CONNECT
+		var accepts func(link.Credentials) bool
+		switch peer := c.Peer().(type) {
+		case *route.Conn:
+			presented, accepts = peer.Presented(), routes
+		case *gateway.Conn:
+			presented, accepts = peer.Presented(), gateways
+		}
+		switch {
+		case presented != nil && !accepts(*presented):
+			s.closeStale(c, errStalePassword)
+		case presented != nil || tlsState(c).HandshakeComplete:
+			if err := s.checkCertificate(c, old, next); err != nil {
+				s.closeStale(c, err)
+			}
+		}
+		return true
+	})
+}
+
+// keepIfTrusted is the link.Trust of routes, gateways and leafnodes.
+func (s *Server) keepIfTrusted(c *core.Conn) bool {
+	err := s.checkCertificate(c, nil, s.getOpts())
+	if err != nil {
+		s.closeStale(c, err)
+	}
+	return err == nil
+}
+
+func (s *Server) closeStale(c *core.Conn, why error) {
+	if _, closed := c.Closed(); !closed {
+		s.log.Warnf("%s - Closing the connection after the reload: %v", c, why)
+		c.Fail(protocol.ErrAuthorization)
+	}
+}
+
+// passwordCheck returns acceptsLink with a memory, so that a pool of routes costs one bcrypt
+// comparison.
+func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
+	accepted := make(map[link.Credentials]bool)
+	return func(c link.Credentials) bool {
+		ok, checked := accepted[c]
+		if !checked {
+			ok = acceptsLink(users, c.User, c.Password)
+			accepted[c] = ok
+		}
+		return ok
+	}
+}
+
+// checkCertificate returns why the options in next do not trust the peer of a connection that is
+// past its TLS handshake, if it has one. An accepted peer is verified only if the authorities differ
+// from those in old, which may be nil: a server may have many clients.
+func (s *Server) checkCertificate(c *core.Conn, old, next *Options) error {
+	p, state := tlsPolicyOf(c, next), tlsState(c)
+	switch {
+	case p.config == nil:
 		return nil
-	}
-	ok, checked := p.accepted[*presented]
-	if !checked {
-		ok = acceptsLink(p.users, presented.User, presented.Password)
-		p.accepted[*presented] = ok
-	}
-	if !ok {
-		return errStalePassword
-	}
-	if p.tls == nil {
-		return nil
-	}
-	state := tlsState(c)
-	if len(state.PeerCertificates) == 0 {
+	case p.mutual && len(state.PeerCertificates) == 0:
 		return errNoCertificate
+	case !state.HandshakeComplete:
+		return nil
 	}
-	if p.newIssuer {
-		if err := link.CheckIssuer(state, p.tls.ClientCAs, c.Start()); err != nil {
+	if p.block != nil && len(p.block.Pinned) > 0 {
+		if err := p.block.CheckPinned(state); err != nil {
 			return err
 		}
 	}
-	return link.CheckKnown(state, p.known)
+	if p.dialed {
+		return link.CheckDialed(state, p.config, c.Start(), c.Transport().RemoteAddr())
+	}
+	if p.mutual && p.block != nil && p.block.KnownURLs {
+		if err := link.CheckKnown(state, append([]*url.URL{}, p.urls...)); err != nil {
+			return err
+		}
+	}
+	if old != nil {
+		was := tlsPolicyOf(c, old).config
+		if was != nil && was.ClientAuth == p.config.ClientAuth && was.ClientCAs.Equal(p.config.ClientCAs) {
+			return nil
+		}
+	}
+	cfg := s.revocation.Plain(p.config) // OCSP's callbacks are not a program's
+	if p.mutual {
+		cfg = link.ServerTLS(cfg, nil)
+	}
+	return link.CheckAccepted(state, cfg, c.Start())
 }
 
 // tlsState returns the state of a connection's TLS, which is empty without TLS.
@@ -120,44 +142,42 @@ func tlsState(c *core.Conn) tls.ConnectionState {
 	return tls.ConnectionState{}
 }
 
-// checkPinned returns an error if the options pin other keys than the one that the connection has
-// presented.
-func checkPinned(c *core.Conn, opts *Options) error {
-	state := tlsState(c)
-	if !state.HandshakeComplete {
-		return nil
-	}
-	if block := tlsBlockOf(c, opts); block != nil && len(block.Pinned) > 0 {
-		return block.CheckPinned(state)
-	}
-	return nil
+// tlsPolicy is what the options say about the TLS of one connection.
+type tlsPolicy struct {
+	config *tls.Config // nil without TLS
+	block  *conf.TLS   // may be nil in a program's options
+	dialed bool
+	mutual bool       // a route or gateway: both sides need a certificate
+	urls   []*url.URL // for verify_cert_and_check_known_urls
 }
 
-// tlsBlockOf returns the tls block that applies to a connection, nil for none.
-func tlsBlockOf(c *core.Conn, opts *Options) *conf.TLS {
+func tlsPolicyOf(c *core.Conn, opts *Options) tlsPolicy {
 	switch peer := c.Peer().(type) {
 	case *route.Conn:
-		return opts.Cluster.TLSBlock
+		dialed, _ := peer.Solicited()
+		return tlsPolicy{config: opts.Cluster.TLSConfig, block: opts.Cluster.TLSBlock, dialed: dialed, mutual: true, urls: opts.Routes}
 	case *gateway.Conn:
+		p := tlsPolicy{config: opts.Gateway.TLSConfig, block: opts.Gateway.TLSBlock, dialed: peer.Outbound(), mutual: true}
 		for _, r := range opts.Gateway.Gateways {
+			p.urls = append(p.urls, r.URLs...)
 			if r.Name == peer.Dialed() && r.TLSConfig != nil {
-				return r.TLSBlock
+				p.config, p.block = r.TLSConfig, r.TLSBlock
 			}
 		}
-		return opts.Gateway.TLSBlock
+		return p
 	case *leafnode.Conn:
 		if config, dialed := peer.RemoteConfig(); dialed {
 			if r, ok := config.(*conf.RemoteLeafOpts); ok {
-				return r.TLSBlock
+				return tlsPolicy{config: r.TLSConfig, block: r.TLSBlock, dialed: true}
 			}
-			return nil
+			return tlsPolicy{}
 		}
 	}
 	switch {
 	case netx.WebSocket(c.Transport()):
-		return opts.Websocket.TLSBlock
+		return tlsPolicy{config: opts.Websocket.TLSConfig, block: opts.Websocket.TLSBlock}
 	case c.Kind().IsLeafnode():
-		return opts.LeafNode.TLSBlock
+		return tlsPolicy{config: opts.LeafNode.TLSConfig, block: opts.LeafNode.TLSBlock}
 	}
-	return opts.TLSBlock
+	return tlsPolicy{config: opts.TLSConfig, block: opts.TLSBlock}
 }

@@ -28,7 +28,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		Known: func(account string) bool {
 			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
 		},
-		CheckStaple: s.stapleCheck(revocation.Router),
+		CheckStaple: s.stapleCheck(revocation.Router), Trust: s.keepIfTrusted,
 		Authorize: func(user, password string) bool {
 			return acceptsLink(s.getOpts().Cluster.Users(), user, password)
 		},

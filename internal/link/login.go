@@ -28,15 +28,24 @@ type Login struct {
 
 // Present sends the CONNECT that hello returns, unless the connection has presented the same
 // credentials last. hello runs under a lock, so that concurrent calls leave the newest
-// credentials in force.
-func (l *Login) Present(c *core.Conn, hello func() *protocol.LinkConnect) {
+// credentials in force. Present reports whether the peer is trusted; if not, it gets nothing.
+func (l *Login) Present(c *core.Conn, hello func() *protocol.LinkConnect, trust Trust) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := hello()
-	next := Credentials{h.User, h.Pass}
-	if l.sent && l.presented == next {
-		return
+	if !trust.Keeps(c) { // after hello, so that the verdict is no older than the credentials
+		return false
 	}
-	l.sent, l.presented = true, next
-	c.Send(h.Marshal())
+	if next := (Credentials{h.User, h.Pass}); !l.sent || l.presented != next {
+		l.sent, l.presented = true, next
+		c.Send(h.Marshal())
+	}
+	return true
 }
+
+// Trust closes a link unless the current options trust the peer's certificate, and reports whether
+// they do. It is called after the TLS handshake, during which a reload may have happened.
+type Trust func(*core.Conn) bool
+
+// Keeps calls t. A nil Trust keeps every link.
+func (t Trust) Keeps(c *core.Conn) bool { return t == nil || t(c) }

@@ -2,10 +2,8 @@ package link
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"net/url"
-	"time"
 )
 
 // errStranger refuses a valid certificate that belongs to no configured server.
@@ -53,21 +51,4 @@ func CheckKnown(s tls.ConnectionState, known []*url.URL) error {
 		}
 	}
 	return errStranger
-}
-
-// CheckIssuer verifies the certificate of a server that dialed at a past time against the current
-// authorities, nil for the system's. A certificate that has merely expired since then passes.
-func CheckIssuer(s tls.ConnectionState, authorities *x509.CertPool, dialed time.Time) error {
-	o := x509.VerifyOptions{
-		Roots: authorities, Intermediates: x509.NewCertPool(), CurrentTime: dialed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}
-	for _, cert := range s.PeerCertificates[1:] {
-		o.Intermediates.AddCert(cert)
-	}
-	_, err := s.PeerCertificates[0].Verify(o)
-	if err != nil { // a renewed authority may be valid only from a later time
-		o.CurrentTime = time.Now()
-		_, err = s.PeerCertificates[0].Verify(o)
-	}
-	return err
 }

@@ -115,6 +115,9 @@ func (m *Manager) Prepare(o *conf.Options) (*Plan, error) {
 	return p, nil
 }
 
+// Plain returns the configuration that the applied plan has replaced by cfg, or else cfg itself.
+func (m *Manager) Plain(cfg *tls.Config) *tls.Config { return cmp.Or(m.plan.Load().plain[cfg], cfg) }
+
 // addStaples adds the certificates of a block that get a staple. [V-10]
 func (p *Plan) addStaples(e endpoint, old *Plan) error {
 	cfg := *e.config
