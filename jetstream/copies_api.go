@@ -7,6 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/member"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 
@@ -43,12 +44,20 @@ func (r *request) isOursAsCopy(l *meta.Listing) (bool, *api.Error) {
 		return true, nil // as this copy has it
 	case m != nil && r.call.typ == "stream_update" && r.shrinksToSurvivor(m, l):
 		return true, nil
+	case r.call.typ == "stream_delete" && sh.lacksMetaLeader():
+		return true, api.ErrClusterNotAvail // at once: the caller would time out while this server waits for one
 	case r.call.typ == "stream_delete":
 		return true, nil // that takes only the meta group
 	case m == nil:
 		return true, api.ErrStreamOffline
 	}
 	return true, api.ErrClusterNotAvail
+}
+
+// lacksMetaLeader reports whether the meta group has had no leader for longer than an election takes.
+func (sh *sharing) lacksMetaLeader() bool {
+	_, known := sh.list.Leader()
+	return !known && time.Since(time.Unix(0, sh.leaderSeen.Load())) > registrar.ElectionPatience
 }
 
 // answersFor reports whether this server answers questions about a stream that it has.
