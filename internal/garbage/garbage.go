@@ -13,6 +13,7 @@ type Collector struct {
 	samples   [4]metrics.Sample
 	allocated uint64 // bytes since the process began, at the last look
 	settled   uint64 // the least that the heap has held since the last release, in bytes
+	peak      uint64 // the most bytes allocated between two looks since the last burst was released
 	releases  int    // that are still due for the last burst
 }
 
@@ -20,8 +21,10 @@ const (
 	// minGrowth is how much the heap must have grown, in bytes. A large heap must also have grown by a
 	// quarter, since collecting it takes longer.
 	minGrowth = 32 << 20
-	// quietBytes may be allocated between two looks at a quiet process.
+	// A burst is over when quietBytes at most are allocated between two looks, or 1/quietShare of its
+	// peak: a server has other work too. A steady load never counts as over.
 	quietBytes = 2 << 20
+	quietShare = 4
 	// releasesPerBurst is more than one because pools, caches and streams each drop their buffers only
 	// after they have been idle for a round.
 	releasesPerBurst = 4
@@ -46,14 +49,17 @@ func (g *Collector) readHeap() (allocated, held uint64) {
 
 // isDue records one look at the heap, and reports whether to release memory now.
 func (g *Collector) isDue(allocated, held uint64) bool {
-	busy := allocated-g.allocated > quietBytes
+	fresh := allocated - g.allocated
+	g.peak = max(g.peak, fresh)
 	g.allocated, g.settled = allocated, min(g.settled, held)
 	if held > g.settled+max(minGrowth, g.settled/4) {
 		g.releases = releasesPerBurst
 	}
-	if busy || g.releases == 0 {
+	if fresh > max(quietBytes, g.peak/quietShare) || g.releases == 0 {
 		return false
 	}
-	g.releases--
+	if g.releases--; g.releases == 0 {
+		g.peak = 0
+	}
 	return true
 }

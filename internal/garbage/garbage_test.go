@@ -24,6 +24,9 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 		{"during a burst", 50 * mb, 200 * mb, 0, 0},
 		{"after it", mb, 200 * mb, 20 * mb, releasesPerBurst},
 		{"idle again", mb, 30 * mb, 20 * mb, 0},
+		{"another burst", 50 * mb, 200 * mb, 0, 0},
+		{"other work after it", 10 * mb, 200 * mb, 20 * mb, releasesPerBurst},
+		{"a steady load", 10 * mb, 200 * mb, 20 * mb, 0},
 		{"a heap that stays large", 0, 1000 * mb, 1000 * mb, releasesPerBurst},
 		{"a little more of it", 0, 1100 * mb, 1000 * mb, 0},
 	} {

@@ -4,6 +4,7 @@ package jetstream_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -17,7 +18,7 @@ func TestMirrorReturnsItsMemory(t *testing.T) {
 	ctx, js := open(t, srv)
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "LOG", Subjects: []string{"log"}}))
 	idle := harness.Memory(t, srv)
-	const total, batch = 200_000, 4000
+	const total, batch = 400_000, 4000
 	line := make([]byte, 200)
 	for range total / batch {
 		for range batch - 1 {
@@ -27,5 +28,10 @@ func TestMirrorReturnsItsMemory(t *testing.T) {
 	}
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "LOG"}}))
 	harness.Within(t, 3*patience, "the mirror has caught up", func() bool { return messages(ctx, t, js, "MIRROR") == total })
-	harness.Within(t, patience, "the memory is returned", func() bool { return harness.Memory(t, srv) < idle+48<<20 })
+	look := time.NewTicker(time.Second) // frequent requests would make the runtime collect by itself
+	defer look.Stop()
+	harness.Within(t, patience, "the memory is returned", func() bool {
+		<-look.C
+		return harness.Memory(t, srv) < idle+40<<20
+	})
 }
