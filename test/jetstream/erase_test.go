@@ -94,3 +94,33 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	check(t, js.DeleteStream(ctx, "S"))
 	awaitGone("secret of a deleted stream", roles...)
 }
+
+// The newest entries of a busy stream are never cut, and erasures follow one another. A stream in memory
+// is on disk too when it has replicas.
+func TestErasureOnABusyStream(t *testing.T) {
+	c := startProcesses(t, 3, `sync_interval: "1m"`)
+	ctx, js := open(t, c.servers[0])
+	c.create(func() error {
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3, Storage: jetstream.MemoryStorage})
+		return err
+	})
+	c.roles(js, "S", 3)
+	s := must[jetstream.Stream](t)(js.Stream(ctx, "S"))
+	const secret = "the first of many secrets"
+	kept := uint64(0)
+	erase := func(text string) {
+		t.Helper()
+		seq := must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(text))).Sequence
+		for range 50 {
+			must[jetstream.PubAckFuture](t)(js.PublishAsync("s", []byte("kept")))
+			kept++
+		}
+		check(t, s.SecureDeleteMsg(ctx, seq))
+	}
+	erase(secret)
+	harness.Within(t, 45*time.Second, "the secret is in no file", func() bool {
+		erase("another one")
+		return !holds(c.dirs[0], secret) && !holds(c.dirs[1], secret) && !holds(c.dirs[2], secret)
+	})
+	harness.Until(t, "all other messages are there", func() bool { return messages(ctx, t, js, "S") == kept })
+}

@@ -56,7 +56,7 @@ func putObject(t *testing.T, srv harness.Server, name string, size int64) {
 	if got := must[*jetstream.StreamInfo](t)(s.Info(ctx, jetstream.WithSubjectFilter(chunks))).State.Subjects[chunks]; got != uint64(info.Chunks) {
 		t.Errorf("%d of %d chunks are stored", got, info.Chunks)
 	}
-	check(t, bucket.Delete(ctx, name))
+	check(t, s.Purge(ctx, jetstream.WithPurgeSubject(chunks)))
 }
 
 // An object many times larger than a stream's inbox is stored, whichever server the client uses: the
