@@ -143,6 +143,14 @@ func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall)
 
 // admitConsumer returns an error if the stream may not have this new consumer. [J-50]
 func (t *tenant) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
+	if !t.hasRoomForConsumer(s, cfg, s.NumVisible()) {
+		return api.ErrMaximumConsumersLimit
+	}
+	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
+}
+
+// hasRoomForConsumer reports whether max_consumers allows a stream this consumer beside so many others.
+func (t *tenant) hasRoomForConsumer(s *stream.Stream, cfg *api.ConsumerConfig, others int) bool {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
 		account, _ := t.limitsOf(s.Config().Replicas)
@@ -151,10 +159,7 @@ func (t *tenant) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerC
 	if limit <= 0 {
 		limit = t.engine.opts.Limits.DefaultMaxConsumers
 	}
-	if !consumer.Copying(cfg) && limit > 0 && s.NumVisible() >= limit {
-		return api.ErrMaximumConsumersLimit
-	}
-	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
+	return consumer.Copying(cfg) || limit <= 0 || others < limit
 }
 
 // checkWorkQueue returns an error if the stream is a work queue that may not have this new consumer.

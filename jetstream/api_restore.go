@@ -96,13 +96,15 @@ func (rs *restore) run() {
 	} else if await := rs.engine.opts.AwaitInterest; await != nil {
 		await(rs.tenant.account) // or the client's first publish may meet "no responders"
 	}
-	if body, jsonErr := json.Marshal(a); jsonErr == nil {
+	body, jsonErr := json.Marshal(a)
+	if jsonErr == nil {
 		rs.receiver.Answer(body)
 	}
 	rs.engine.advise(p, rs.tenant.account, advisory.Prefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev advisory.Event) any {
 		return &advisory.SnapshotEvent{Event: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
 	})
 	p.EndBatch()
+	rs.receiver.RefuseRest(body)
 }
 
 // guard runs a part of the restore, and returns a panic in it as an error.
@@ -138,7 +140,7 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	}
 	limits := &restoreLimits{tenant: t, stream: s}
 	defer limits.release()
-	if err = rs.guard(func() error { return takeover.Restore(s, rs.receiver, limits) }); err == nil {
+	if err = rs.guard(func() error { return takeover.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
 		err = limits.admitTotal()
 	}
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/group"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/backup"
 	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/cluster"
 	"github.com/midge-nats/midge/jetstream/consumer"
@@ -40,6 +41,8 @@ type Engine struct {
 
 	// Used by all tenants together, by storage type, in bytes.
 	memory, disk atomic.Int64
+	// Held by all restores together while they read their archives.
+	restoreMemory backup.Pool
 	// Calls of the API, over all accounts.
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches

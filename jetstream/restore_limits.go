@@ -78,11 +78,8 @@ func (l *restoreLimits) admitTotal() error {
 // release stops counting the replicas in advance.
 func (l *restoreLimits) release() { l.tenant.unreplicated.Add(l.stream.Config(), -l.unreplicated) }
 
-// AdmitConsumer implements takeover.Limits.
-func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) error {
-	if l.stream.Consumer(name) != nil {
-		return api.ErrConsumerAlreadyExists
-	}
+// PrepareConsumer implements takeover.Limits.
+func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
 	env := l.tenant.consumerEnv(l.stream)
 	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
 		cfg.Replicas = 0 // the stream may be restored with other replicas than it had
@@ -93,6 +90,17 @@ func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) erro
 	}
 	if stays { // a default would delete a consumer that had none
 		cfg.InactiveThreshold = 0
+	}
+	if !l.tenant.hasRoomForConsumer(l.stream, cfg, others) {
+		return api.ErrMaximumConsumersLimit
+	}
+	return nil
+}
+
+// AdmitConsumer implements takeover.Limits.
+func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) error {
+	if l.stream.Consumer(name) != nil {
+		return api.ErrConsumerAlreadyExists
 	}
 	if err := l.tenant.admitConsumer(l.stream, name, cfg); err != nil {
 		return err

@@ -163,6 +163,8 @@ func refusedRestores() []refusedRestore {
 		{name: "subject overlap", want: "subjects overlap", config: streamConfig{"subjects": []string{"other"}}},
 		{name: "replicas", want: "cannot be negative", config: streamConfig{"num_replicas": -1}},
 		{name: "max_msg_size", want: "raise max_msg_size", config: streamConfig{"max_msg_size": 9999}, backup: one},
+		{name: "max_bytes with discard new", want: "raise max_bytes to 100", config: streamConfig{"discard": "new", "max_bytes": 9999}, backup: one},
+		{name: "max_msgs with discard new", want: "raise max_msgs to 2", config: streamConfig{"discard": "new", "max_msgs": 1}, backup: backupContents{messages: 2, subject: "a.1"}},
 		{name: "max_payload", want: "raise max_payload", server: func(o *Options) { o.MaxPayload = 9999 }, backup: one},
 		{name: "header size", want: "header size exceeds", backup: backupContents{messages: 1, subject: "a.1", header: headerBlock("A", strings.Repeat("x", 80_000))}},
 		{name: "long subject", want: "too long", backup: backupContents{messages: 1, subject: "a." + strings.Repeat("x", 60_000)}},
@@ -289,7 +291,7 @@ func TestRestoreBoundsWhatItUnpacks(t *testing.T) {
 		"errors":           tarOf(t, tarFile{name: "errors.txt", megabytes: 60, pattern: "x"}),
 		"consumer file":    tarOf(t, consumer, tarFile{name: "obs/C/o.dat", megabytes: 200, pattern: "\x00"}),
 		"pending messages": tarOf(t, consumer, tarFile{name: "obs/C/o.dat", data: pending, megabytes: 7, pattern: "\x01"}),
-		"state entry":      entry("state.json", `{"deleted":[`+strings.Repeat("1,", 15<<20)+`1]}`),
+		"state entry":      entry("state.json", `{"deleted":[`+strings.Repeat("1,", 17<<20)+`1]}`),
 		"consumer entry":   entry("consumers/C", `{"config":{},"state":{"pending":{`+strings.Repeat(`"1":{},`, 1<<20)+`"2":{}}}}`),
 		"filters":          entry("consumers/C", `{"config":{"filter_subjects":[`+strings.Repeat(`"",`, 4<<20)+`""]}}`),
 	} {

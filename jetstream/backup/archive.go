@@ -61,8 +61,8 @@ func (e *archiveEntry) append(b []byte) []byte {
 	return append(append(append(b, e.name...), e.header...), e.payload...)
 }
 
-// readEntry reads one entry; io.EOF is the end of the archive. It calls reserve for the memory of an
-// entry that is no message.
+// readEntry reads one entry; io.EOF is the end of the archive. It calls reserve for the memory that
+// the entry takes.
 func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, error) {
 	nameLen, err := binary.ReadUvarint(r)
 	if err != nil {
@@ -80,8 +80,8 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	if err != nil || nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > store.MaxRecordBytes-headerLen {
 		return nil, ErrMalformed
 	}
-	if e.seq > 0 {
-		reserve = func(int) error { return nil }
+	if e.seq == 0 && payloadLen > 0 && !beginsAsJSON(r, int(nameLen+headerLen)) {
+		return nil, ErrMalformed
 	}
 	b, err := readN(r, int(nameLen+headerLen+payloadLen), reserve)
 	if err != nil {
@@ -91,11 +91,21 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	return e, nil
 }
 
+// beginsAsJSON reports whether an object begins behind the next skip bytes. No name of a consumer
+// is too long for the reader's buffer.
+func beginsAsJSON(r *bufio.Reader, skip int) bool {
+	b, err := r.Peek(skip + 1)
+	return err == nil && b[skip] == '{'
+}
+
 // readN reads n bytes, allocating no more than twice what has arrived and 1 MiB.
 func readN(r io.Reader, n int, reserve func(bytes int) error) ([]byte, error) {
 	var b []byte
 	for len(b) < n {
 		step := min(n-len(b), 1<<20)
+		if err := reserve(step); err != nil {
+			return nil, err
+		}
 		if len(b)+step > cap(b) {
 			b = append(make([]byte, 0, min(n, 2*len(b)+step)), b...)
 		}
@@ -104,9 +114,6 @@ func readN(r io.Reader, n int, reserve func(bytes int) error) ([]byte, error) {
 			return nil, err
 		} else if err != nil {
 			return nil, ErrMalformed
-		}
-		if err := reserve(step); err != nil {
-			return nil, err
 		}
 	}
 	return b, nil

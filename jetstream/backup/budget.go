@@ -1,48 +1,69 @@
 package backup
 
 import (
-	"errors"
+	"bytes"
+	"fmt"
 	"io"
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// An archive's messages count against the storage limits. Everything else that it unpacks to is
-// bounded here, in proportion to the bytes that the client has sent: S2 packs a megabyte of zeros
-// into 20 bytes, but the indexes and consumers of a real stream into no less than a fortieth.
+// An archive's messages count against the storage limits, and its consumers against the limits of
+// consumers. The rest is bounded here.
 const (
-	maxRatio = 128
-
-	// Memory for indexes and consumers: what every archive may take, and what none may exceed.
-	freeMemory = 16 << 20
-	maxMemory  = 1 << 30
-
-	// freeUnpacked is how much every archive may unpack to beside its messages. It covers the
-	// largest message, which is unpacked before it is known as one.
+	// What is unpacked costs time, and is bounded in proportion to the bytes that the client has
+	// sent: S2 packs a megabyte of zeros into 20 bytes, but a real index into no less than a fortieth.
+	// freeUnpacked covers the largest message or consumer, which is unpacked before it is known as one.
+	maxRatio     = 128
 	freeUnpacked = 2 * store.MaxRecordBytes
 
-	// consumerBytes is what a consumer is charged beside its configuration and its state.
-	consumerBytes = 1 << 10
+	// Memory for indexes, for files of consumer state, and for pending messages that the stream does
+	// not have: bytes for every archive, and for each message that is stored.
+	freeMemory    = 16 << 20
+	messageMemory = 64
 
-	// maxConfigBytes bounds a consumer's configuration: the default max_payload of a create.
-	maxConfigBytes = 1 << 20
+	// unpackerBytes is the memory of the S2 reader: a block, packed and unpacked.
+	unpackerBytes = 8 << 20
+
+	// consumerBytes is what a consumer takes beside its configuration and its state, in memory or as
+	// headers in a tar archive.
+	consumerBytes = 4 << 10
+
+	// pendingTextBytes is the most that a pending message takes in an archive.
+	pendingTextBytes = 96
 )
 
-// ErrTooLarge reports an archive that unpacks to more than a stream of its size can have.
-var ErrTooLarge = errors.New("snapshot unpacks to too much beside its messages")
+// Errors for an archive that has more than a stream of its size can have.
+var (
+	ErrTooLarge = fmt.Errorf("snapshot unpacks to more than %d times its size beside its messages and consumers: "+
+		"make a new backup, or copy the stream with a mirror", maxRatio)
+	errBookkeeping = fmt.Errorf("snapshot has more than %d MiB of indexes or consumer state beyond what its messages need: "+
+		"back up the stream without its consumers, or copy it with a mirror", freeMemory>>20)
+)
 
-// budget unpacks an archive, and keeps account of what that costs.
+// budget unpacks an archive, and keeps account of what that costs. It implements natsstore.Memory.
 type budget struct {
 	packed   countingReader
 	unpacker *s2.Reader
-	unpacked int64 // bytes that were not part of a message
-	memory   int64 // bytes that were reserved
+	unpacked int64 // bytes that were not part of a message or an accepted consumer
+
+	share     *Share
+	stored    func() uint64 // messages in the stream
+	announced uint64        // messages that are to follow the consumers, and have room
+
+	// The memory that the file or entry in hand takes, and that of the consumers before it.
+	current, kept usage
 }
 
-func newBudget(packed io.Reader) *budget {
-	b := &budget{packed: countingReader{from: packed}}
+// usage is memory in bytes. All of it is taken from the pool; limited is the part that also counts
+// against freeMemory.
+type usage struct{ total, limited int64 }
+
+func newBudget(packed io.Reader, share *Share, stored func() uint64) *budget {
+	b := &budget{packed: countingReader{from: packed}, share: share, stored: stored, kept: usage{total: unpackerBytes}}
 	b.unpacker = s2.NewReader(&b.packed, s2.ReaderMaxBlockSize(4<<20))
 	return b
 }
@@ -62,12 +83,54 @@ func (b *budget) noteMessage(m *store.Record) {
 	b.unpacked -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
-// reserve returns an error if the archive may not take n more bytes of memory.
-func (b *budget) reserve(n int) error {
-	if b.memory += int64(n); b.memory > min(freeMemory+maxRatio*b.packed.bytes, maxMemory) {
-		return ErrTooLarge
+// noteConsumer replaces what a consumer took while it was read by what it takes from now on. It has
+// passed the checks of a create; config is the text of its configuration.
+func (b *budget) noteConsumer(config []byte, state *store.ConsumerState) error {
+	var entries int64
+	if state != nil {
+		entries = int64(state.NumPending() + len(state.Redelivered))
 	}
-	return nil
+	b.unpacked -= consumerBytes + int64(len(config)) + entries*pendingTextBytes
+	b.current = usage{}
+	b.kept.total += int64(consumerBytes+configMemory(config)) + entries*natsstore.PendingBytes
+	b.kept.limited += max(entries-2*b.messages(), 0) * natsstore.PendingBytes // each may be pending and redelivered
+	return b.take(0, 0)
+}
+
+// configMemory returns about how many bytes a decoded configuration takes. Each filter or key takes
+// more than its text.
+func configMemory(text []byte) int {
+	return len(text) + bytes.Count(text, []byte(`",`))*natsstore.PendingBytes
+}
+
+// messages returns how many messages a consumer can be waiting for.
+func (b *budget) messages() int64 { return int64(max(b.stored(), b.announced)) }
+
+// Reserve implements natsstore.Memory.
+func (b *budget) Reserve(n int) error { return b.take(int64(n), int64(n)) }
+
+// ReserveBuffer implements natsstore.Memory.
+func (b *budget) ReserveBuffer(n int) error { return b.take(int64(n), 0) }
+
+// ReservePending implements natsstore.Memory.
+func (b *budget) ReservePending(n int) error { return b.reserveState(int64(n), natsstore.PendingBytes) }
+
+// reserveState reserves n bytes for a consumer's state, of which each message accounts for perMessage.
+func (b *budget) reserveState(n, perMessage int64) error {
+	return b.take(n, max(n-perMessage*b.messages(), 0))
+}
+
+// Release implements natsstore.Memory. The share shrinks with the next reservation.
+func (b *budget) Release() { b.current = usage{} }
+
+// take adds to the memory of the file or entry in hand.
+func (b *budget) take(total, limited int64) error {
+	b.current.total += total
+	b.current.limited += limited
+	if over := b.current.limited + b.kept.limited - freeMemory; over > 0 && over > messageMemory*int64(b.stored()) {
+		return errBookkeeping
+	}
+	return b.share.Resize(b.current.total + b.kept.total)
 }
 
 // countingReader counts the bytes that are read.

@@ -14,9 +14,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// MaxSeq is the highest sequence that an archive may have: there must be room above
-// it.
-const MaxSeq = 1 << 62
+// MaxSeq is the highest sequence that an archive may have. A stream can begin at api.MaxSeq and go
+// on from there, and there must be room above.
+const MaxSeq uint64 = api.MaxSeq + 1<<61
+
+// maxAnnounced is more messages than any disk holds; it keeps products of their number in range.
+const maxAnnounced = 1 << 48
 
 // ConfigDecoder decodes the configuration of a consumer as a nats-server stores it.
 type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
@@ -29,12 +32,18 @@ type Visitor struct {
 	Tar func()
 	// Message gets one message after the other. The record is valid until it returns.
 	Message func(*store.Record) error
+	// Stored returns how many messages the stream has by now.
+	Stored func() uint64
+	// Expect gets the number of messages that an archive announces, and returns an error if so many
+	// have no room.
+	Expect func(messages uint64) error
 	// Deleted gets the sequence of a message that is not to be there.
 	Deleted func(seq uint64) error
 	// Index is called behind the messages where the archive has an index of them:
 	// those that are not live are not to be there.
 	Index func(live func(seq uint64, time int64) bool) error
-	// Consumer gets the consumers, which may come before the messages.
+	// Consumer gets the consumers, which may come before the messages. It has to refuse those that
+	// exceed the limits of consumers.
 	Consumer func(*Consumer) error
 	// Config decodes their configurations.
 	Config ConfigDecoder
@@ -43,9 +52,12 @@ type Visitor struct {
 }
 
 // Read reads an archive of whichever form up to the end of r, and returns the last
-// sequence that the stream had.
-func Read(from io.Reader, v *Visitor) (last uint64, err error) {
-	rd := &reader{Visitor: v, budget: newBudget(from)}
+// sequence that the stream had. It takes its memory, and that of the consumers, from share.
+func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
+	rd := &reader{Visitor: v, budget: newBudget(from, share, v.Stored)}
+	if err := share.Resize(unpackerBytes); err != nil {
+		return 0, err
+	}
 	r := bufio.NewReader(rd.budget)
 	magic, err := r.Peek(len(archiveMagic))
 	switch {
@@ -83,7 +95,8 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 	}
 	first := false // written by one of midge's first releases: nothing marks the end
 	for {
-		e, err := readEntry(r, rd.budget.reserve)
+		rd.budget.Release()
+		e, err := readEntry(r, rd.budget.ReserveBuffer)
 		if errors.Is(err, io.EOF) {
 			if first {
 				return nil
@@ -118,44 +131,58 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 // readState reads what the stream must know besides its messages.
 func (rd *reader) readState(text []byte) error {
 	var st struct {
-		LastSeq uint64 `json:"last_seq"`
+		LastSeq  uint64 `json:"last_seq"`
+		Messages uint64 `json:"messages"`
 	}
 	if err := json.Unmarshal(text, &st); err != nil || st.LastSeq > MaxSeq {
 		return ErrMalformed
 	}
 	rd.last = max(rd.last, st.LastSeq)
-	return nil
+	rd.budget.announced = min(st.Messages, maxAnnounced)
+	return rd.Expect(rd.budget.announced)
 }
 
 func (rd *reader) readConsumer(name string, text []byte, first bool) error {
-	// Each pending or redelivered message has a colon, and takes 4 bytes or more in the first format.
-	entries := bytes.Count(text, []byte(":"))
+	// A pending message has three colons and a redelivered one has one. In the first format each takes
+	// 4 bytes or more, and the two no more than 64.
+	entries, perMessage := bytes.Count(text, []byte(":")), int64(4)
 	if first {
-		entries = len(text) / 4
+		entries, perMessage = len(text)/4, 16
 	}
-	if err := rd.budget.reserve(consumerBytes + entries*natsstore.PendingBytes); err != nil {
+	if err := rd.budget.reserveState(int64(entries)*natsstore.PendingBytes, perMessage*natsstore.PendingBytes); err != nil {
 		return err
 	}
 	var c *Consumer
 	var err error
+	config := text // the first format does not tell it from the state
 	if first {
 		c, err = readFirst(text)
 	} else {
-		c, err = readConsumer(name, text, rd.decodeConfig)
+		c, err = readConsumer(name, text, func(raw []byte, name string) (*api.ConsumerConfig, error) {
+			config = raw
+			return rd.decodeConfig(raw, name)
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("consumer %.255q: %w", name, err)
 	}
-	return rd.Consumer(c)
+	return rd.consumer(c, config)
+}
+
+// consumer passes a consumer on. config is the text of its configuration.
+func (rd *reader) consumer(c *Consumer, config []byte) error {
+	if err := rd.Consumer(c); err != nil {
+		return err
+	}
+	return rd.budget.noteConsumer(config, c.State)
 }
 
 // decodeConfig decodes the configuration of a consumer.
 func (rd *reader) decodeConfig(text []byte, name string) (*api.ConsumerConfig, error) {
-	if len(text) > maxConfigBytes {
-		return nil, fmt.Errorf("%w: a configuration of more than %d bytes", ErrMalformed, maxConfigBytes)
+	if len(text) > natsstore.MaxConsumerConfigBytes {
+		return nil, fmt.Errorf("%w: a configuration of more than %d bytes", ErrMalformed, natsstore.MaxConsumerConfigBytes)
 	}
-	// Each filter or key takes more memory than its text.
-	if err := rd.budget.reserve(bytes.Count(text, []byte(",")) * natsstore.PendingBytes); err != nil {
+	if err := rd.budget.ReserveBuffer(configMemory(text)); err != nil {
 		return nil, err
 	}
 	return rd.Config(text, name)
@@ -171,17 +198,14 @@ func (rd *reader) readTar(r io.Reader) error {
 			Deleted: rd.Deleted,
 			Block:   func(_ int, last uint64, _ int64) error { rd.last = max(rd.last, last); return nil },
 		},
-		Index:   rd.Index,
-		Reserve: rd.budget.reserve,
+		Index:  rd.Index,
+		Memory: rd.budget,
 		Consumer: func(c *natsstore.Consumer) error {
-			if err := rd.budget.reserve(consumerBytes); err != nil {
-				return err
-			}
 			cfg, err := rd.decodeConfig(c.Config, c.Name)
 			if err != nil {
 				return fmt.Errorf("consumer %.255q: %w", c.Name, err)
 			}
-			return rd.Consumer(&Consumer{Name: c.Name, Created: c.Created, Config: cfg, State: c.State})
+			return rd.consumer(&Consumer{Name: c.Name, Created: c.Created, Config: cfg, State: c.State}, c.Config)
 		},
 	})
 	for _, n := range notes {

@@ -40,10 +40,11 @@ type Receiver struct {
 	chunks  chan chunk
 
 	// Publisher sends the answers; set it before the first Read.
-	Publisher *core.Publisher
-	rest      []byte // of the chunk in hand
-	bytes     int64
-	end       []byte // reply subject of the end
+	Publisher  *core.Publisher
+	rest       []byte // of the chunk in hand
+	bytes      int64
+	end        []byte // reply subject of the end
+	unfinished bool   // the restore has failed, and the client has more to send
 }
 
 // NewReceiver returns a receiver that listens on a subject of its own for the chunks
@@ -76,16 +77,9 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 	default:
 	}
 	for len(rc.rest) == 0 {
-		timeout := time.NewTimer(receiveWait)
-		var c chunk
-		select {
-		case c = <-rc.chunks:
-			timeout.Stop()
-		case <-timeout.C:
-			return 0, errSilent
-		case <-rc.quit:
-			timeout.Stop()
-			return 0, ErrStopped
+		c, err := rc.next()
+		if err != nil {
+			return 0, err
 		}
 		if len(c.reply) == 0 {
 			return 0, errNoReply
@@ -104,21 +98,42 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Close stops listening. If the restore has failed before the client has sent all,
-// Close waits for its next chunk first: the client gets the error then, not only at the
-// end.
+// Close stops listening. If the restore has failed before the client has sent all, Close waits for
+// its next chunk first: the client gets the error then, not only at the end. The caller has to call
+// Answer and then RefuseRest.
 func (rc *Receiver) Close(failed bool) {
 	if failed && len(rc.end) == 0 {
-		timeout := time.NewTimer(receiveWait)
-		defer timeout.Stop()
-		select {
-		case c := <-rc.chunks:
-			rc.end = c.reply
-		case <-timeout.C:
-		case <-rc.quit:
-		}
+		c, _ := rc.next() // without one there is nobody to answer
+		rc.end, rc.unfinished = c.reply, len(c.data) > 0
 	}
-	rc.account.Unhandle(rc.sub)
+	if !rc.unfinished {
+		rc.account.Unhandle(rc.sub)
+	}
+}
+
+// RefuseRest repeats the error to a client that goes on sending, up to its last chunk: some clients
+// look only at the response to that.
+func (rc *Receiver) RefuseRest(body []byte) {
+	for rc.unfinished {
+		rc.end = nil
+		rc.Close(true)
+		rc.Answer(body)
+		rc.Publisher.EndBatch()
+	}
+}
+
+// next waits for the client's next chunk.
+func (rc *Receiver) next() (chunk, error) {
+	timeout := time.NewTimer(receiveWait)
+	defer timeout.Stop()
+	select {
+	case c := <-rc.chunks:
+		return c, nil
+	case <-timeout.C:
+		return chunk{}, errSilent
+	case <-rc.quit:
+		return chunk{}, ErrStopped
+	}
 }
 
 // Answer sends the result to everybody who waits for an answer.

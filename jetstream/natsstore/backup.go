@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -27,16 +29,34 @@ type BackupVisitor struct {
 	// Index is called behind the messages: live reports whether one that is at or
 	// before the last sequence and time of the index is not dead.
 	Index func(live func(seq uint64, time int64) bool) error
-	// Consumer is called for each consumer, at the end.
+	// Consumer is called for each consumer.
 	Consumer func(*Consumer) error
-	// Reserve returns an error if indexes and consumers may not take so many more bytes of memory.
-	Reserve func(bytes int) error
+	// Memory is asked before memory is taken.
+	Memory Memory
 }
+
+// Memory accounts for what reading a backup takes, in bytes. An error ends the reading.
+type Memory interface {
+	// Reserve is for an index, or the file with a consumer's state.
+	Reserve(bytes int) error
+	// ReserveBuffer is for what has a fixed limit of its own.
+	ReserveBuffer(bytes int) error
+	// ReservePending is for the pending, or the redelivered, messages of one consumer.
+	ReservePending(bytes int) error
+	// Release ends all reservations.
+	Release()
+}
+
+// Limits of the configurations in a backup. A consumer's is the default max_payload of a create.
+const (
+	MaxConsumerConfigBytes = 1 << 20
+	maxStreamConfigBytes   = 8 << 20
+)
 
 // ReadTar reads a backup of nats-server 2.9 to 2.14: a tar archive of a stream's
 // folder, neither encrypted nor compressed. It returns the notes about damage.
 func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
-	b := tarReader{v: v, archive: tar.NewReader(r), consumers: map[string]map[string][]byte{}}
+	b := tarReader{v: v, archive: tar.NewReader(r)}
 	b.stream.msgs = msgsDir
 	for {
 		h, err := b.archive.Next()
@@ -57,7 +77,7 @@ func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	if b.stream.Name == "" {
 		return nil, fmt.Errorf("%w: it has no configuration", ErrBackup)
 	}
-	return b.stream.Notes, b.end()
+	return b.stream.Notes, b.endConsumer()
 }
 
 // isSparse reports whether a file has holes, which are read as zeros that the archive does not have.
@@ -82,30 +102,56 @@ type tarReader struct {
 	last     uint64
 	lastTime int64
 	blocks   int
+	noMemory error // why an index was given up
 
-	names     []string // of consumers, in their order
-	consumers map[string]map[string][]byte
+	// The consumer whose files are being read, and its state if that has come.
+	pending *Consumer
+	state   []byte
 }
 
-// read reads the present file, and reserves memory for it as it arrives.
-func (b *tarReader) read() ([]byte, error) {
-	var data bytes.Buffer
-	for {
-		n, err := io.CopyN(&data, b.archive, 1<<20)
-		if full := b.v.Reserve(int(n)); full != nil {
-			return nil, full
-		}
-		if errors.Is(err, io.EOF) {
-			return data.Bytes(), nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrBackup, err)
-		}
+// read reads the present file, which has to begin with the byte first and to have at most limit bytes.
+func (b *tarReader) read(name string, first byte, limit int64, reserve reserver) ([]byte, error) {
+	var head [1]byte
+	if _, err := io.ReadFull(b.archive, head[:]); err != nil {
+		return nil, fmt.Errorf("%w: %.300q: %w", ErrBackup, name, err)
 	}
+	if head[0] != first {
+		return nil, fmt.Errorf("%w: %.300q does not begin like such a file", ErrBackup, name)
+	}
+	if b.size > limit {
+		return nil, fmt.Errorf("%w: %.300q has more than %d bytes", ErrBackup, name, limit)
+	}
+	if err := reserve(int(b.size)); err != nil {
+		return nil, err
+	}
+	data := make([]byte, b.size)
+	data[0] = first
+	if _, err := io.ReadFull(b.archive, data[1:]); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrBackup, err)
+	}
+	return data, nil
+}
+
+// reserveIndex reserves memory for an index, and keeps the error: the parsers report any as damage.
+func (b *tarReader) reserveIndex(bytes int) error {
+	b.noMemory = b.v.Memory.Reserve(bytes)
+	return b.noMemory
+}
+
+// release ends the reservations for a file that is done with. What is still held stays reserved.
+func (b *tarReader) release() error {
+	b.v.Memory.Release()
+	return b.v.Memory.ReserveBuffer(cap(b.piece))
 }
 
 func (b *tarReader) file(name string) error {
 	dir, base := path.Split(name)
+	ofConsumer := strings.HasPrefix(dir, consumersDir+"/")
+	if b.pending != nil && (!ofConsumer || path.Base(dir) != b.pending.Name) { // its files come together
+		if err := b.endConsumer(); err != nil {
+			return err
+		}
+	}
 	switch {
 	case name == "errors.txt":
 		text, err := io.ReadAll(io.LimitReader(b.archive, 1000))
@@ -118,15 +164,15 @@ func (b *tarReader) file(name string) error {
 		return b.index()
 	case dir == msgsDir+"/":
 		return b.block(base)
-	case strings.HasPrefix(dir, consumersDir+"/"):
-		return b.consumer(strings.Clone(path.Base(dir)), strings.Clone(base)) // not with all of the path
+	case ofConsumer && (base == metaFile || base == stateFile):
+		return b.consumerFile(name)
 	}
 	return nil // checksums of what has its own
 }
 
 // config finds the stream's name, which checksums are made with.
 func (b *tarReader) config() error {
-	text, err := b.read()
+	text, err := b.read(metaFile, '{', maxStreamConfigBytes, b.v.Memory.ReserveBuffer)
 	if err != nil {
 		return err
 	}
@@ -135,7 +181,7 @@ func (b *tarReader) config() error {
 		return fmt.Errorf("%w: its configuration has no name", ErrBackup)
 	}
 	b.stream.Name = c.Name
-	return nil
+	return b.release()
 }
 
 func (b *tarReader) block(file string) error {
@@ -148,10 +194,15 @@ func (b *tarReader) block(file string) error {
 		return fmt.Errorf("%w: %.255s: %w", ErrBackup, file, errTooLarge)
 	}
 	if suffix == "idx" {
-		b.old, err = parseBlockIndex(b.archive, b.v.Reserve)
-		return err
+		b.old, err = parseBlockIndex(b.archive, b.reserveIndex)
+		return cmp.Or(b.noMemory, err)
 	}
 	err = b.eachPiece(func(piece []byte) error {
+		if isCompressed(piece) {
+			if err := b.v.Memory.ReserveBuffer(maxPlain); err != nil {
+				return err
+			}
+		}
 		return b.stream.visitRecords(number, piece, b.old, &b.v.Visitor, func(seq uint64, at int64) {
 			if seq > b.last {
 				b.last, b.lastTime = seq, max(b.lastTime, at)
@@ -161,6 +212,9 @@ func (b *tarReader) block(file string) error {
 	b.old = nil
 	b.blocks++
 	if err != nil {
+		return err
+	}
+	if err := b.release(); err != nil {
 		return err
 	}
 	return b.v.Block(b.blocks, b.last, b.lastTime)
@@ -175,6 +229,9 @@ func (b *tarReader) eachPiece(visit func([]byte) error) error {
 	b.piece = b.piece[:0]
 	for left, want := int(b.size), pieceBytes; ; {
 		have, n := len(b.piece), min(left, want-len(b.piece))
+		if err := b.v.Memory.ReserveBuffer(max(have+n-cap(b.piece), 0)); err != nil {
+			return err
+		}
 		b.piece = slices.Grow(b.piece, n)[:have+n]
 		if _, err := io.ReadFull(b.archive, b.piece[have:]); err != nil {
 			return fmt.Errorf("%w: %w", ErrBackup, err)
@@ -182,7 +239,7 @@ func (b *tarReader) eachPiece(visit func([]byte) error) error {
 		if left -= n; left == 0 {
 			return visit(b.piece)
 		}
-		if have == 0 && bytes.HasPrefix(b.piece, []byte{'c', 'm', 'p', s2Algorithm}) {
+		if have == 0 && isCompressed(b.piece) {
 			return fmt.Errorf("%w: a compressed block is %w", ErrBackup, errTooLarge)
 		}
 		whole, next := wholeRecords(b.piece)
@@ -191,6 +248,10 @@ func (b *tarReader) eachPiece(visit func([]byte) error) error {
 		}
 		b.piece, want = append(b.piece[:0], b.piece[whole:]...), max(next, pieceBytes)
 	}
+}
+
+func isCompressed(block []byte) bool {
+	return bytes.HasPrefix(block, []byte{'c', 'm', 'p', s2Algorithm})
 }
 
 // wholeRecords returns where the record begins that is cut off at the end of b, and its length if
@@ -213,7 +274,10 @@ func wholeRecords(b []byte) (end, next int) {
 func (b *tarReader) index() error {
 	sum := trailingSum{hash: sumOf(b.stream.Name)}
 	r := io.TeeReader(b.archive, &sum)
-	x, err := parseIndex(bufio.NewReader(r), b.v.Reserve)
+	x, err := parseIndex(bufio.NewReader(r), b.reserveIndex)
+	if b.noMemory != nil {
+		return b.noMemory
+	}
 	if err == nil {
 		_, err = io.Copy(io.Discard, r)
 	}
@@ -229,56 +293,46 @@ func (b *tarReader) index() error {
 	if err := b.v.Block(b.blocks, b.last, b.lastTime); err != nil {
 		return err
 	}
-	return b.v.Index(func(seq uint64, at int64) bool {
+	err = b.v.Index(func(seq uint64, at int64) bool {
 		return !x.covers(&store.Record{Seq: seq, Time: at}) || x.live(seq)
 	})
-}
-
-// fileBytes is about the memory that it takes to keep an empty file.
-const fileBytes = 1 << 10
-
-// consumer keeps a file of a consumer until all of them are there.
-func (b *tarReader) consumer(name, file string) error {
-	if file != metaFile && file != stateFile {
-		return nil
-	}
-	data, err := b.read()
-	if err == nil {
-		err = b.v.Reserve(len(name) + fileBytes)
-	}
 	if err != nil {
 		return err
 	}
-	if b.consumers[name] == nil {
-		b.consumers[name] = map[string][]byte{}
-		b.names = append(b.names, name)
-	}
-	b.consumers[name][file] = data
-	return nil
+	return b.release()
 }
 
-func (b *tarReader) end() error {
-	for _, name := range b.names {
-		files := b.consumers[name]
-		c := Consumer{Name: name, Config: files[metaFile]}
-		var of struct{ Created *json.RawMessage }
-		if err := json.Unmarshal(c.Config, &of); err != nil {
-			return fmt.Errorf("%w: consumer %q: %w", ErrBackup, name, err)
-		}
-		if of.Created != nil {
-			if err := json.Unmarshal(*of.Created, &c.Created); err != nil {
-				return fmt.Errorf("%w: consumer %q: %w", ErrBackup, name, err)
-			}
-		}
-		if state, ok := files[stateFile]; ok {
-			var err error
-			if c.State, err = parseState(state, b.v.Reserve); err != nil {
-				return fmt.Errorf("%w: consumer %q: %w", ErrBackup, name, err)
-			}
-		}
-		if err := b.v.Consumer(&c); err != nil {
-			return err
-		}
+// consumerFile keeps a consumer's configuration or state until both are there.
+func (b *tarReader) consumerFile(name string) (err error) {
+	if b.pending == nil {
+		b.piece = nil                                                         // the messages come first
+		b.pending = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))} // not with all of the path
 	}
-	return nil
+	if path.Base(name) == metaFile {
+		b.pending.Config, err = b.read(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)
+	} else {
+		b.state, err = b.read(name, setMagic, maxSealed, b.v.Memory.Reserve)
+	}
+	return err
+}
+
+// endConsumer passes on the consumer whose files were read last, if there is one.
+func (b *tarReader) endConsumer() error {
+	c, state := b.pending, b.state
+	if c == nil {
+		return nil
+	}
+	b.pending, b.state = nil, nil
+	var of struct{ Created time.Time }
+	err := json.Unmarshal(c.Config, &of)
+	if c.Created = of.Created; err == nil && state != nil {
+		c.State, err = parseState(state, b.v.Memory.ReservePending)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: consumer %.255q: %w", ErrBackup, c.Name, err)
+	}
+	if err := b.v.Consumer(c); err != nil {
+		return err
+	}
+	return b.release()
 }

@@ -22,13 +22,19 @@ import (
 type Limits interface {
 	// AdmitBytes returns an error if there is no room for size more bytes, which may be negative.
 	AdmitBytes(size int64) error
-	// AdmitConsumer fills in a consumer's defaults, and returns an error if it could not be created.
+	// PrepareConsumer fills in a consumer's defaults, and returns an error if a create would refuse its
+	// configuration, or one more consumer beside so many others.
+	PrepareConsumer(cfg *api.ConsumerConfig, others int) error
+	// AdmitConsumer returns an error if a prepared consumer cannot be added to those of the stream.
 	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
 }
 
 // deadBytes is how far a backup in tar form may exceed the storage limits while it is read. It has
 // deleted messages, and names them only behind the messages.
 const deadBytes = 16 << 20
+
+// minMessageBytes is less than any stored message counts for.
+const minMessageBytes = 16
 
 // restore is what is known while an archive is read into a stream.
 type restore struct {
@@ -38,19 +44,24 @@ type restore struct {
 	overdraft int64 // bytes that may be stored beyond the limits for now
 	sources   sourcePositions
 	consumers []func() error // they need the messages
+	visible   int            // how many of them count against max_consumers
 }
 
 // Restore reads an archive into a stream that is not yet visible to others. The stream's limits
 // apply only at the end: an archive may contain messages that it declares dead later. For the same
 // reason the caller has to check the storage limits once more afterwards.
-func Restore(s *stream.Stream, archive io.Reader, limits Limits) error {
+func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Pool) error {
+	share := pool.NewShare()
+	defer share.Release()
 	r := &restore{stream: s, config: s.Config(), limits: limits}
 	if err := s.BeginRestore(); err != nil {
 		return err
 	}
-	last, err := backup.Read(archive, &backup.Visitor{
+	last, err := backup.Read(archive, share, &backup.Visitor{
 		Tar:      func() { r.overdraft = deadBytes },
 		Message:  r.addMessage,
+		Stored:   func() uint64 { return s.Messages.State().Messages },
+		Expect:   func(messages uint64) error { return limits.AdmitBytes(int64(messages) * minMessageBytes) },
 		Deleted:  s.RemoveRestored,
 		Index:    r.removeDead,
 		Consumer: r.noteConsumer,
@@ -69,6 +80,12 @@ func Restore(s *stream.Stream, archive io.Reader, limits Limits) error {
 func (r *restore) noteConsumer(c *backup.Consumer) error {
 	if c.Config == nil || !api.ValidName(c.Name) {
 		return backup.ErrMalformed
+	}
+	if err := r.limits.PrepareConsumer(c.Config, r.visible); err != nil {
+		return fmt.Errorf("consumer %.255q: %w", c.Name, err)
+	}
+	if !consumer.Copying(c.Config) {
+		r.visible++
 	}
 	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.Start, Resume: c.Resume, Config: c.Config}
 	r.consumers = append(r.consumers, func() error {
@@ -90,6 +107,9 @@ func (r *restore) finishRestore(last uint64) error {
 	if err := s.EndRestored(last); err != nil {
 		return err
 	}
+	if err := r.checkDiscardNew(); err != nil {
+		return err
+	}
 	for _, add := range r.consumers {
 		if err := add(); err != nil {
 			return err
@@ -104,6 +124,20 @@ func (r *restore) finishRestore(last uint64) error {
 		s.Propose(cursor, consumer.Change{Kind: consumer.Reset, State: &state})
 	}
 	return s.CommitRestored()
+}
+
+// checkDiscardNew returns an error if the stream has more than its limits allow. Only with discard
+// new can it: no message may be removed to make it fit.
+func (r *restore) checkDiscardNew() error {
+	const remedy = "%w: raise %s to %d in the configuration that is restored"
+	switch c, have := r.config, r.stream.Messages.State(); {
+	case c.Discard != api.DiscardNew:
+	case c.MaxMsgs > 0 && have.Messages > uint64(c.MaxMsgs):
+		return fmt.Errorf(remedy, store.ErrMaxMsgs, "max_msgs", have.Messages)
+	case c.MaxBytes > 0 && have.Bytes > uint64(c.MaxBytes):
+		return fmt.Errorf(remedy, store.ErrMaxBytes, "max_bytes", have.Bytes)
+	}
+	return nil
 }
 
 // removeDead removes what the index of an archive does not have.
