@@ -10,6 +10,9 @@ func decodeProxyProtocol(d *decoder, o *Options, f *field) {
 		o.ProxyProtocol = v
 	case *tree:
 		o.ProxyProtocol = true
+		if len(v.Fields) == 0 {
+			d.fail(f.Pos, `"proxy_protocol" has no "trusted": list the load balancers' networks, or write proxy_protocol: true to trust every address`)
+		}
 		decodeBlock(d, block[Options]{"trusted": decodeTrustedNetworks}, o, v, unknownTop)
 	default:
 		d.fail(f.Pos, "Expected proxy_protocol to be a boolean or a map, got %s", typeName(v))

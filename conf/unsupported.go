@@ -1,6 +1,9 @@
 package conf
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // An option that midge does not apply gets one of three verdicts. [C-9]
 //
@@ -79,7 +82,7 @@ func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 // decodeExtensionHint decodes extension_hint, whose value will_extend makes a leafnode share
 // its hub's streams.
 func decodeExtensionHint(d *decoder, _ *jetStreamEntry, f *field) {
-	if f.Node.Value == "will_extend" {
+	if hint, _ := f.Node.Value.(string); strings.EqualFold(hint, "will_extend") {
 		refused[jetStreamEntry](`a leafnode never joins the JetStream cluster of its hub; give it its own "domain", `+
 			"and reach the hub's streams by theirs")(d, nil, f)
 		return

@@ -53,6 +53,7 @@ var verdicts = []struct {
 	{`jetstream { @extension_hint: will_extend }`, isRefused},
 	{`jetstream { @extension_hint: no_extend }`, isNoted},
 	{`jetstream { @no_extend: true }`, isNoted},
+	{`jetstream { @extension_hint: WILL_EXTEND }`, isRefused},
 	{`jetstream { @will_extend: true }`, isNoted},
 	{`jetstream { @max_outstanding_catchup: 1M }`, isNoted},
 	{`jetstream { @meta_compact: 5 }`, isNoted},
@@ -74,6 +75,7 @@ var verdicts = []struct {
 	{`leafnodes { remotes: [{ url: "tls://hub", tls { @cert_store: WindowsCurrentUser } }] }`, isRefused},
 	{`resolver_tls { @cert_store: WindowsCurrentUser }`, isRefused},
 	{`tls { @allow_insecure_cipher_suites: true }`, isNoted},
+	{`tls { allow_insecure_cipher_suites: true, @cipher_suites: [TLS_RSA_WITH_AES_128_CBC_SHA] }`, isRefused},
 	{`tls { @verify_and_map: true }`, isWarned},
 	{`authorization { users: [{ user: u }] }, tls { @verify_and_map: true }`, isSilent},
 	{`cluster { port: -1, tls { @verify_and_map: true } }`, isRefused},
@@ -119,6 +121,7 @@ var verdicts = []struct {
 	{`websocket { port: -1, no_tls: true, authorization { user: w, @token: w } }`, isWarned},
 
 	{`proxy_protocol { @trusted: [] }`, isRefused},
+	{`@proxy_protocol {}`, isRefused},
 	{`@resolver: MEMORY`, isWarned},
 	{`@resolver_pinned_accounts: [ACCOUNT]`, isRefused},
 	{`trusted_keys: OPERATOR, authorization { @auth_callout { issuer: ACCOUNT, auth_users: [u] } }`, isRefused},
