@@ -13,6 +13,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
+// addedHeaderBytes allows for the headers that the other server adds to a message of the full
+// max_payload, as for an import. Otherwise any of its users could close the link. [L-35]
+const addedHeaderBytes = 4 << 10
+
 // Conn is the leafnode protocol's half of a connection.
 type Conn struct {
 	// Immutable after the handshake.
@@ -60,6 +64,7 @@ func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
 	c := &Conn{manager: m, remote: r}
 	c.conn = m.deps.Broker.NewConn(nc, kind, c)
 	c.Operations = core.NewOperations(c.conn, protocol.Leaf, c)
+	c.Parser.HeaderAllowance = addedHeaderBytes
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(s.MaxPayload, s.MaxControlLine)
 	return c

@@ -27,6 +27,9 @@ type Parser struct {
 	// MaxPayload limits header plus payload of PUB and HPUB, and of messages on
 	// leafnode links, in bytes; negative is unlimited. [P-9]
 	MaxPayload int64
+	// HeaderAllowance is how many bytes of a link message's header block do not count
+	// against MaxPayload.
+	HeaderAllowance int
 	// Dialect is the set of operations that the peer may send.
 	Dialect Dialect
 	// Headers is set if the client negotiated headers: HPUB is allowed.

@@ -215,7 +215,7 @@ func (p *Parser) setSizes(hdr, total []byte) error {
 			p.HdrText = hdr
 		}
 	}
-	if p.limitsPayload() && int64(p.Size) > p.MaxPayload {
+	if p.limitsPayload() && int64(p.Size-min(p.HdrLen, p.HeaderAllowance)) > p.MaxPayload {
 		return ErrMaxPayload
 	}
 	return nil
