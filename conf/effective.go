@@ -67,7 +67,7 @@ func (f *findings) clientUsers(o *Options) {
 	_, fromFile := o.places["authorization.default_permissions"]
 	f.refuse(o.Password != "" && o.Username == "", "authorization.password", needsUser)
 	f.refuse(o.DefaultPermissions != nil && !inBlock && (fromFile || !listed), "authorization.default_permissions",
-		`it applies to the "users" of the same block only; list the users there, or set it in each account`)
+		`it, or "permissions", applies to the "users" of the same block only; list the users there, or set it in each account`)
 	f.refuse(o.ProxyRequired && (o.Username == "" && o.Authorization == "" || listed || o.AuthCallout != nil || o.hasOperators()),
 		"authorization.proxy_required", eachUser)
 	for _, a := range o.Accounts {
