@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
 	"github.com/midge-nats/midge/internal/link"
