@@ -286,12 +286,19 @@ func (p *parser) variable() any {
 	}
 	text, ok := os.LookupEnv(name)
 	if !ok || name == "" {
-		if !redact.VariableName(name) {
+		if !redact.VariableName(name) && !isBcryptStub(name) {
 			name = p.shown(name)
 		}
 		p.stop("variable reference for '%s' on line %d can not be found", name, line)
 	}
 	return p.environment(name, text)
+}
+
+// isBcryptStub reports whether a word begins like a bcrypt hash behind its $, and ends before its
+// salt of 22 characters does. It has no secret, and the error quotes it as nats-server does.
+func isBcryptStub(word string) bool {
+	const head = len("2b$04$")
+	return len(word) >= head && len(word) <= head+22 && word[0] == '2' && word[2] == '$' && word[5] == '$'
 }
 
 // expand returns the value of a variable, unless that would exceed the limits.

@@ -1,0 +1,17 @@
+package conflang
+
+import "testing"
+
+// Only a word that is too short to hold a hash is quoted in an error.
+func TestBcryptStub(t *testing.T) {
+	for word, want := range map[string]bool{
+		"2b$04$abc": true,
+		"2b$04$abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUVWXYZ01234": false,
+		"2secret": false,
+		"2b":      false,
+	} {
+		if got := isBcryptStub(word); got != want {
+			t.Errorf("%q: %v", word, got)
+		}
+	}
+}
