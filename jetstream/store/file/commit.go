@@ -310,6 +310,17 @@ func (s *Store) eraseNow() error {
 	return nil
 }
 
+// finishErasures blanks the messages whose erasure recovery has replayed. It comes before any
+// checkpoint, since the next recovery needs those frames if this one is interrupted too. Where the
+// log could not be synced, the next batch does it.
+func (s *Store) finishErasures() error {
+	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
+	if len(s.behindhand) > 0 {
+		return nil
+	}
+	return s.eraseNow()
+}
+
 func (s *Store) eraseOne(e *erasure) error {
 	f, err := s.files.Acquire(e.seg.file)
 	if err != nil {

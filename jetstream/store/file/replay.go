@@ -245,8 +245,12 @@ func (r *recoverer) replayErase(v *format.Void) {
 	if v.Seq < g.base || g.isDead(v.Seq) || g.live == 0 || s.lost.Has(v.Seq) && !s.opt.Replicated {
 		return
 	}
-	if off, err := g.locate(v.Seq); err == nil && off == 0 && g.id > s.checkpoint.segment {
+	off, err := g.locate(v.Seq)
+	if err == nil && off == 0 && g.id > s.checkpoint.segment {
 		return // a compaction has left it out, so it was not counted either
+	}
+	if err == nil && off > 0 && !r.trusted { // the process may have ended before it blanked the message
+		s.batch.erase = append(s.batch.erase, erasure{seg: g, off: off, void: *v})
 	}
 	s.unlinkLocked(v.Seq, &facts{seg: g, account: v.Account, id: s.subjectByHash(v.Hash)})
 }

@@ -169,7 +169,9 @@ func Open(opt Options) (*Store, error) {
 	}
 	s.state.consumers = map[string]*consumer{}
 	s.lastSync.Store(time.Now().UnixNano())
-	err = s.load()
+	if err = s.load(); err == nil {
+		err = s.finishErasures()
+	}
 	if err == nil && s.shortened {
 		err = s.writeCheckpoint() // later ones must not look at it again
 	}
