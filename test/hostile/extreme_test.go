@@ -233,7 +233,7 @@ func (x *extremes) apiCalls() {
 		{"STREAM.MSG.DELETE.S", object{"seq": 1}, fieldsOf[api.MsgDeleteRequest]()},
 		{"STREAM.PURGE.S", object{"filter": "S.2"}, fieldsOf[api.PurgeRequest]()},
 		{"STREAM.PEER.REMOVE.S", object{}, peer}, {"STREAM.PEER.EVACUATE.S", object{}, peer},
-		{"SERVER.REMOVE", object{}, peer}, {"SERVER.EVACUATE", object{}, peer}, {"ACCOUNT.PURGE.B", nil, nil},
+		{"SERVER.REMOVE", object{}, peer}, {"SERVER.ADMIT", object{}, peer}, {"SERVER.EVACUATE", object{}, peer}, {"ACCOUNT.PURGE.B", nil, nil},
 		{"ACCOUNT.STREAM.MOVE.A.S", object{"server": "nobody"}, fieldsOf[api.MoveRequest]()}, {"ACCOUNT.STREAM.CANCEL_MOVE.A.S", nil, nil},
 		{"STREAM.LEADER.STEPDOWN.S", nowhere, step}, {"CONSUMER.LEADER.STEPDOWN.S.C", nowhere, step}, {"META.LEADER.STEPDOWN", nowhere, step},
 	}
