@@ -157,7 +157,7 @@ func refusedRestores() []refusedRestore {
 		{name: "server storage", want: "insufficient resources", account: unlimited, server: small, backup: large},
 		{name: "account reservation", want: "resources available", config: streamConfig{"max_bytes": 1_000_000}},
 		{name: "server reservation", want: "resources available", account: unlimited, server: small, config: streamConfig{"max_bytes": 1_000_000}},
-		{name: "overflowing reservation", want: "resources available", config: streamConfig{"max_bytes": math.MaxInt64}},
+		{name: "overflowing reservation", want: "resources available", config: streamConfig{"max_bytes": int64(math.MaxInt64)}},
 		{name: "max_streams", want: "maximum number of streams", account: func(l *api.AccountLimits) { l.MaxStreams = 1 }},
 		{name: "max_bytes_required", want: "max bytes set", account: func(l *api.AccountLimits) { l.MaxBytesRequired = true }},
 		{name: "subject overlap", want: "subjects overlap", config: streamConfig{"subjects": []string{"other"}}},

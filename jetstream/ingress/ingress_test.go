@@ -112,7 +112,7 @@ func TestNobodyWaitsInVain(t *testing.T) {
 func TestIndex(t *testing.T) {
 	b := core.New(new(group.Group), nil)
 	acc := b.Account(core.GlobalAccount)
-	x := &Index{NewThrottle: func(string, string) *Throttle { return NewThrottle(b, 1<<40, nil) }}
+	x := &Index{NewThrottle: func(string, string) *Throttle { return NewThrottle(b, 1<<30, nil) }}
 	want := func(subject, stream string) {
 		t.Helper()
 		if got := x.Find(acc, []byte(subject)); got != stream {
