@@ -53,6 +53,7 @@ type Conn struct {
 	tracksReplies   atomic.Bool                        // permissions have allow_responses
 	remoteTraces    atomic.Bool                        // the other server of a link traces messages
 	remoteIntents   atomic.Bool                        // the other server of a link reads the marks of intents
+	relaysAPI       atomic.Bool                        // see SetRelaysAPI
 	receivedTraffic atomicTraffic
 	name            atomic.Pointer[string]
 	connect         atomic.Pointer[protocol.Connect] // nil before CONNECT

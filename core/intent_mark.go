@@ -8,10 +8,11 @@ package core
 // can only lose rights by a mark, so marks need no trust. [P-31]
 
 // intentMarks are the queue names, for the intents that are limited.
-var intentMarks = [IntentServer + 1]string{IntentOutput: "$_O", IntentFlowControl: "$_F", IntentSourcing: "$_S"}
+var intentMarks = [IntentServer + 1]string{IntentOutput: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S"}
 
 // unmarked are the prefixes of most output, which nobody maps to an API: inboxes, the responses of
-// imports, and deliveries to mirrors and sources.
+// imports, and deliveries to mirrors and sources. API responses are marked all the same, since
+// their mark also limits who receives them.
 var unmarked = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
 // SetRemoteIntents sets whether the other server of a link reads the marks of intents.
@@ -23,7 +24,7 @@ func (t *linkTarget) markIntent(m *Msg) {
 		return
 	}
 	for _, prefix := range unmarked {
-		if hasPrefix(m.Subject, prefix) {
+		if hasPrefix(m.Subject, prefix) && m.intent != IntentAPIResponse {
 			return
 		}
 	}

@@ -29,6 +29,9 @@ const (
 	intentPeer Intent = iota
 	// IntentOutput is for this server's messages to a subject that a user may have chosen.
 	IntentOutput
+	// IntentAPIResponse is IntentOutput for the JetStream API's responses to accounts other than the
+	// system account. They travel in the system account, but only to leafnodes that relay the API.
+	IntentAPIResponse
 	// IntentFlowControl is for the response to a flow control request.
 	IntentFlowControl
 	// IntentSourcing is for the requests by which a mirror or source manages its consumer.
@@ -54,6 +57,7 @@ const (
 // ownReach lists the classes that this server's own messages reach, one bit each.
 var ownReach = [...]uint8{
 	IntentOutput:      1<<classOrdinary | 1<<classServerResponse,
+	IntentAPIResponse: 1 << classOrdinary,
 	IntentFlowControl: 1<<classOrdinary | 1<<classFlowControl,
 	IntentSourcing:    1<<classOrdinary | 1<<classSourcing,
 	IntentServer:      0xff,
@@ -172,6 +176,8 @@ func (a *Account) privatePrefix(s []byte) string {
 		return apiPrefix
 	case hasPrefix(s, replyPrefix):
 		return replyPrefix
+	case gatewayreply.Is(s) && hasPrefix(gatewayreply.Plain(s), replyPrefix):
+		return protocol.GatewayReplyPrefix
 	}
 	return ""
 }
@@ -208,6 +214,15 @@ func leafnodeMayHear(pattern string) bool {
 		return rest[0] != '*' && rest[0] != '>'
 	}
 	return !strings.HasPrefix(pattern, ReplicationPrefix)
+}
+
+// SetRelaysAPI lets a leafnode link carry the JetStream API's responses to other accounts.
+func (c *Conn) SetRelaysAPI() { c.relaysAPI.Store(true) }
+
+// withholds reports whether m is kept from a link whatever its interest. Reply prefixes are
+// announced to every leafnode of the system account, so any of them can subscribe to a server's.
+func (c *Conn) withholds(m *Msg) bool {
+	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.relaysAPI.Load()
 }
 
 // isPlain reports whether messages of clients and links on a subject need none of these checks.

@@ -78,7 +78,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		// As a new message of the account it may go to any kind of connection.
 		n.Account, n.From, n.imported = im.importer, KindAccount, true
 		// The requester chose the reply subject. Only a consumer's can be one of flow control.
-		if n.intent = IntentFlowControl; m.intent == IntentOutput {
+		if n.intent = IntentFlowControl; m.intent == IntentOutput || m.intent == IntentAPIResponse {
 			n.intent = IntentOutput
 		}
 		n.subject, n.Subject, n.Reply, n.Deliver = reply, reply, m.Reply, m.Deliver

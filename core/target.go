@@ -141,6 +141,9 @@ func (im *StreamImport) appendLocal(dst, subject []byte) []byte {
 func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 	for i := first; i < len(p.links); i++ {
 		t := &p.links[i]
+		if t.conn.withholds(m) {
+			continue
+		}
 		var refused string
 		if m.Trace == nil {
 			refused = p.sendToTarget(t, m)

@@ -257,7 +257,11 @@ func (r *request) respond(a answer, err *api.Error) {
 		return
 	}
 	if r.reply != "" {
-		r.publish.PublishAs(r.engine.system, []byte(r.reply), nil, nil, header, body)
+		intent := core.IntentAPIResponse
+		if r.account == r.engine.system {
+			intent = core.IntentOutput
+		}
+		r.publish.PublishFor(intent, r.engine.system, []byte(r.reply), nil, header, body)
 	}
 	if err != nil || !r.quiet {
 		r.audit(body)

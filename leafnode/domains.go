@@ -19,6 +19,10 @@ func (c *Conn) domainDenials(acc *core.Account, domain string) (both, sending []
 	own, system := c.manager.deps.Info(), c.manager.deps.System()
 	differ := own.Domain != domain || !own.JetStream && own.Domain == "" || system == nil
 	c.extendsDomain = acc == system && !differ
+	if c.extendsDomain && c.remote != nil {
+		// This server chose the other. In a cluster, a response may take another link than its request.
+		c.conn.SetRelaysAPI()
+	}
 	if _, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok {
 		return nil, nil
 	}
@@ -36,4 +40,15 @@ func (c *Conn) domainDenials(acc *core.Account, domain string) (both, sending []
 		}
 	}
 	return streamSubjects, sending
+}
+
+// admitAPIRequest decides for whom a JetStream API request in the system account speaks. A leafnode
+// names its domain itself, so it gets other accounts' responses only once its permissions have let
+// it send such a request. [P-32]
+func (c *Conn) admitAPIRequest(m *core.Msg) {
+	if c.extendsDomain {
+		c.conn.SetRelaysAPI()
+	} else {
+		c.requesters.correctAccount(m)
+	}
 }

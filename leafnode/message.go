@@ -48,8 +48,8 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		if lost {
 			c.conn.Publisher().Drop(m, why, nil)
 		}
-		if system && !c.extendsDomain && bytes.HasPrefix(m.Subject, apiPrefix) { // [P-32]
-			c.requesters.correctAccount(m)
+		if system && bytes.HasPrefix(m.Subject, apiPrefix) {
+			c.admitAPIRequest(m)
 		}
 		return !lost, nil
 	}

@@ -38,6 +38,16 @@ func systemLeafnode(t *testing.T, srv harness.Server, name string) *harness.Wire
 	return w
 }
 
+// readSecret reads the first message of the stream PAY through the API.
+func readSecret(t *testing.T, nc *nats.Conn) {
+	t.Helper()
+	var got struct{ Message struct{ Data []byte } }
+	harness.RequestJSON(t, nc, "$JS.API.STREAM.MSG.GET.PAY", `{"seq":1}`, &got)
+	if string(got.Message.Data) != tenantSecret {
+		t.Fatalf("the tenant reads %q", got.Message.Data)
+	}
+}
+
 // No client or leafnode of the system account receives a tenant's messages, whether servers replicate
 // them or answer with them, and whatever it subscribes to. [P-32]
 func TestSystemUsersHearNoServerTraffic(t *testing.T) {
@@ -69,11 +79,7 @@ func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 
 	for _, nc := range s.conns {
 		harness.Request(t, nc, "PAY", tenantSecret)
-		var got struct{ Message struct{ Data []byte } }
-		harness.RequestJSON(t, nc, "$JS.API.STREAM.MSG.GET.PAY", `{"seq":1}`, &got)
-		if string(got.Message.Data) != tenantSecret {
-			t.Fatalf("the tenant reads %q", got.Message.Data)
-		}
+		readSecret(t, nc)
 	}
 	s.leaderOf("PAY", 3)
 
@@ -92,6 +98,74 @@ func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 		for _, line := range leaf.Alive(t) {
 			if !strings.HasPrefix(line, "LS") && private(line) {
 				t.Fatalf("a leafnode got %s", harness.Printable([]byte(line)))
+			}
+		}
+	}
+}
+
+// Servers announce their reply prefixes to leafnodes. One that subscribes to them gets no API
+// response, be it of another domain, or of the same and denied the API. [P-32]
+func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 4, 1, `leafnodes { listen: "127.0.0.1:-1" }
+		accounts {
+			A { jetstream: enabled, users: [{user: a, password: a}] }
+			SYS { users: [{user: sys, password: sys}, {user: monitor, password: m, permissions: {publish: {deny: "$JS.API.>"}, subscribe: {deny: "$JS.API.>"}}}] }
+		}`)
+	must[jetstream.Stream](t)(s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "PAY", Replicas: 3}))
+	s.leaderOf("PAY", 3)
+	for _, nc := range s.conns { // a server subscribes to its prefix at its first request
+		harness.Request(t, nc, "PAY", tenantSecret)
+		readSecret(t, nc)
+	}
+	var leafnodes []*harness.Wire
+	for i, srv := range s.servers {
+		for j, connect := range []string{`"user":"sys","pass":"sys","domain":"edge"`, `"user":"monitor","pass":"m"`, `"user":"monitor","pass":"m","is_hub":true`} {
+			leaf := harness.OpenLeaf(t, srv)
+			leaf.Send(t, fmt.Sprintf(`CONNECT {%s,"headers":true,"name":"leaf%d-%d"}|LS+ _GR_.>|`, connect, i, j))
+			leafnodes = append(leafnodes, leaf)
+		}
+	}
+	prefixes := make(map[string]bool)
+	s.await("all reply prefixes", func() error {
+		for _, leaf := range leafnodes {
+			for _, line := range leaf.Alive(t) {
+				if strings.HasPrefix(line, "LS+ _R_.") {
+					prefixes[line] = true
+				}
+			}
+		}
+		if len(prefixes) < len(s.servers) {
+			return fmt.Errorf("only %v", prefixes)
+		}
+		return nil
+	})
+	for _, leaf := range leafnodes {
+		for line := range prefixes {
+			leaf.Send(t, line+"|")
+		}
+		leaf.Alive(t)
+	}
+	var clients []*nats.Conn
+	for _, srv := range s.servers {
+		clients = append(clients, harness.Connect(t, srv, nats.UserInfo("sys", "sys")))
+	}
+	reachAll := func(subject string) { // routes and gateways keep the order of interest and messages
+		for i, from := range clients {
+			for j, to := range clients {
+				harness.Reaches(t, from, to, fmt.Sprint(subject, i, ".", j))
+			}
+		}
+	}
+	reachAll("before.")
+	for _, nc := range s.conns {
+		readSecret(t, nc)
+	}
+	reachAll("after.")
+	for i, leaf := range leafnodes {
+		for _, line := range leaf.Alive(t) {
+			if strings.Contains(line, "stream_msg_get_response") {
+				t.Errorf("leafnode %d of N%d got %s", i%3, i/3+1, line)
 			}
 		}
 	}
@@ -149,9 +223,9 @@ func TestSystemLeafnodeOfAnotherDomain(t *testing.T) {
 	for domain, want := range map[string]string{"edge": `"err_code":10039`, "hub": `"name":"PAY"`} {
 		const header = "NATS/1.0\r\nNats-Request-Info: {\"acc\":\"A\"}\r\n\r\n"
 		w := harness.OpenLeaf(t, srv)
-		w.Send(t, fmt.Sprintf(`CONNECT {"user":"sys","pass":"sys","headers":true,"name":%q,"domain":%[1]q}|LS+ inbox.%[1]s|`, domain))
-		w.Send(t, fmt.Sprintf("HMSG $JS.hub.API.STREAM.INFO.PAY inbox.%s %d %[2]d|%s|", domain, len(header), header))
-		for line := ""; !strings.HasPrefix(line, "LMSG inbox."); {
+		w.Send(t, fmt.Sprintf(`CONNECT {"user":"sys","pass":"sys","headers":true,"name":%q,"domain":%[1]q}|LS+ _R_.%[1]s.>|`, domain))
+		w.Send(t, fmt.Sprintf("HMSG $JS.hub.API.STREAM.INFO.PAY _R_.%s.1 %d %[2]d|%s|", domain, len(header), header))
+		for line := ""; !strings.HasPrefix(line, "LMSG _R_."); {
 			var open bool
 			if line, open = w.Line(t); !open {
 				t.Fatal("the link was closed")
