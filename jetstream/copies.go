@@ -270,7 +270,7 @@ func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 	switch {
 	case t.engine.shared.Load() == nil:
 		return errAlone
-	case l == nil:
+	case l == nil || l.YieldsTo(s.Created):
 		return errNotListed
 	case l.Deletes(identity(s)):
 		t.engine.forgetGroup(s.Group)

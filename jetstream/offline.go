@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/meta"
 )
 
 // A stream that cannot be opened is offline: its data stays as it is until the operator
@@ -24,12 +25,16 @@ func (t *tenant) offlineReason(name string) string {
 
 // takeOffline notes that a stream is not served.
 func (t *tenant) takeOffline(name string, why error) {
-	if t.offlineReason(name) != why.Error() {
+	t.mu.Lock()
+	known := t.offline[name] == why.Error()
+	t.offline[name] = why.Error()
+	t.mu.Unlock()
+	if !known {
 		t.engine.log.Errorf("JetStream stream '%s > %s' is offline: %v", t.name, name, why)
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.offline[name] = why.Error()
+	if sh := t.engine.shared.Load(); sh != nil && !known && errors.Is(why, errTaken) {
+		sh.reconciler.Add(meta.Key{Account: t.name, Stream: name}) // it may have a successor
+	}
 }
 
 // endOffline notes that a stream is served, or gone.

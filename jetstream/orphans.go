@@ -36,8 +36,9 @@ type orphanQuestion struct {
 
 type orphanReport struct {
 	Orphans map[string]*orphan `json:"orphans,omitempty"` // by stream
-	// Others are the streams of which the server has something else, which may be more current.
-	Others []string `json:"others,omitempty"`
+	// Others are the streams of which the server has something else, which may be more current, with their
+	// time of creation if they are open.
+	Others map[string]time.Time `json:"others,omitempty"`
 }
 
 // orphan is how far such a replica is.
@@ -53,6 +54,9 @@ type orphan struct {
 	identity uint64
 }
 
+// isUnassigned reports whether the orphan may still be assigned, given the assignment of its name.
+func (o *orphan) isUnassigned(l *meta.Listing) bool { return l == nil || l.YieldsTo(o.Created) }
+
 // orphanCache saves opening the stores for each question.
 type orphanCache struct {
 	mu    sync.Mutex // guards the field below
@@ -62,7 +66,7 @@ type orphanCache struct {
 // recoverOrphans assigns the streams of which this server has the best orphan. It waits for other servers.
 func (sh *sharing) recoverOrphans() {
 	sh.orphans.mu.Lock()
-	maps.DeleteFunc(sh.orphans.found, func(k meta.Key, _ *orphan) bool { return sh.streams.Get(k.Account, k.Stream) != nil })
+	maps.DeleteFunc(sh.orphans.found, func(k meta.Key, o *orphan) bool { return !o.isUnassigned(sh.streams.Get(k.Account, k.Stream)) })
 	sh.orphans.mu.Unlock()
 	st := sh.site.State()
 	if !sh.isMetaCurrent() || st.Removed || slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
@@ -89,7 +93,7 @@ func (t *tenant) listUnassigned() []string {
 	t.mu.RLock()
 	offline := maps.Clone(t.offline)
 	t.mu.RUnlock()
-	maps.DeleteFunc(offline, func(name, why string) bool { return why != errNotListed.Error() || t.listing(name) != nil })
+	maps.DeleteFunc(offline, func(_, why string) bool { return why != errNotListed.Error() })
 	return slices.Sorted(maps.Keys(offline))
 }
 
@@ -115,9 +119,13 @@ func (sh *sharing) isStopped() bool { return !sh.engine.isStarted() }
 // chooseOrphans returns the servers that are to have a stream, this one first. It returns nil unless this
 // server has the best orphan, and no server that is away can have a better one.
 func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (servers []string) {
+	own := reports[0].Orphans[name]
+	if own == nil {
+		return nil
+	}
 	var found []*orphan
 	for _, r := range reports {
-		if slices.Contains(r.Others, name) {
+		if created, ok := r.Others[name]; ok && (created.IsZero() || !created.Before(own.Created)) {
 			return nil
 		}
 		if o := r.Orphans[name]; o != nil {
@@ -127,8 +135,7 @@ func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (ser
 	slices.SortFunc(found, func(a, b *orphan) int { // of streams with the same name, the older ones were deleted
 		return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(b.LastSeq, a.LastSeq), cmp.Compare(b.Applied, a.Applied), cmp.Compare(a.Server, b.Server))
 	})
-	own := reports[0].Orphans[name]
-	if own == nil || found[0] != own {
+	if found[0] != own {
 		return nil
 	}
 	replicas := max(own.config.Replicas, 1)
@@ -156,22 +163,25 @@ func (sh *sharing) reportOrphans(q *orphanQuestion) (*orphanReport, *api.Error) 
 	}
 	t.change.Lock()
 	defer t.change.Unlock()
-	r := &orphanReport{Orphans: make(map[string]*orphan)}
+	r := &orphanReport{Orphans: make(map[string]*orphan), Others: make(map[string]time.Time)}
 	for _, name := range q.Streams {
 		why := t.offlineReason(name)
-		if why == "" && t.stream(name) == nil {
+		if s := t.stream(name); s != nil {
+			r.Others[name] = s.Created
+			continue
+		} else if why == "" {
 			continue
 		}
-		if why == errNotListed.Error() && t.listing(name) == nil {
+		if why == errNotListed.Error() {
 			o, err := t.findOrphan(name)
 			if err != nil {
 				t.takeOffline(name, err)
-			} else if !slices.Contains(logs, o.group) {
+			} else if o.isUnassigned(t.listing(name)) && !slices.Contains(logs, o.group) {
 				r.Orphans[name] = o
 				continue
 			}
 		}
-		r.Others = append(r.Others, name)
+		r.Others[name] = time.Time{}
 	}
 	return r, nil
 }
@@ -218,7 +228,7 @@ func (t *tenant) assignOrphan(o *orphan, servers []string) {
 	name, e := o.config.Name, t.engine
 	t.change.Lock()
 	defer t.change.Unlock()
-	if t.offlineReason(name) != errNotListed.Error() || t.listing(name) != nil || !e.isStarted() {
+	if t.offlineReason(name) != errNotListed.Error() || !o.isUnassigned(t.listing(name)) || !e.isStarted() {
 		return
 	}
 	// A replica that names another group than its assignment would be quarantined. And the new group has

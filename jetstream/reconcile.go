@@ -117,6 +117,7 @@ func (p *pass) observe(k meta.Key, want *meta.Listing) *reconcile.Local {
 		have.Cause = reconcile.Unassigned
 	}
 	s := t.stream(k.Stream)
+	have.Superseded = (s != nil || have.Cause == reconcile.NameTaken) && t.isSuperseded(k.Stream, want)
 	if s == nil {
 		return have
 	}
@@ -192,6 +193,8 @@ func (t *tenant) take(action reconcile.Action, k meta.Key, want *meta.Listing) e
 		return t.replaceReplica(s, m, want)
 	case reconcile.Quarantine:
 		return t.setAside(k.Stream)
+	case reconcile.Retire:
+		return t.retire(k.Stream)
 	case reconcile.QuarantineMigrated:
 		return t.engine.shared.Load().regroup.SetAside(k)
 	case reconcile.Bootstrap:

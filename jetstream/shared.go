@@ -45,6 +45,10 @@ type sharing struct {
 	work       func(r *request)                      // answers a call; a field, since the calls use it
 	serve      func(p *core.Publisher, f *forwarded) // the same for one that is handed over
 
+	// lostMeta is set if the server has started without the meta group's files, and was no standby: the
+	// streams of a standby never replace others.
+	lostMeta bool
+
 	workers group.Group
 	stop    chan struct{}
 
@@ -102,6 +106,7 @@ func (e *Engine) startSharing() error {
 	}
 	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Handled: &sh.handled, Log: e.log, Blocks: sh.regroup.BlocksStream, Admit: e.admitListed}
 	sh.placer.Recall(sh.site)
+	sh.lostMeta = !sh.site.CameWithList() && e.standby.Former() == ""
 	e.shared.Store(sh)
 	sh.leaderSeen.Store(time.Now().UnixNano())
 	if leader := e.standby.Former(); leader != "" || !sh.site.CameWithList() && !sh.site.State().Usable {
@@ -297,7 +302,7 @@ func (t *tenant) renewInMemory(l *meta.Listing) error {
 // list, nil if it may.
 func (t *tenant) findConflict(s *stream.Stream) error {
 	sh := t.engine.shared.Load()
-	if sh == nil {
+	if sh == nil || sh.succeeds(t.name, s) {
 		return nil
 	}
 	if l := sh.streams.Live(t.name, s.Name); l != nil && (l.ID != identity(s) || !slices.Contains(l.Members, t.engine.opts.ServerName)) {
@@ -308,7 +313,7 @@ func (t *tenant) findConflict(s *stream.Stream) error {
 	return nil
 }
 
-var errTaken = errors.New("another server of this system has a stream with the same name, or with a subject in common")
+var errTaken = errors.New("another server of this system has a stream with the same name, or with a subject in common: move this one's directory away, or delete the other stream, and restart this server")
 
 // sharesStreams reports whether this server has streams together with others.
 func (e *Engine) sharesStreams() bool { return e.opts.ClusterSize > 0 || e.opts.CountServers != nil }
@@ -317,7 +322,7 @@ func (e *Engine) sharesStreams() bool { return e.opts.ClusterSize > 0 || e.opts.
 // So of several servers that have taken over copies of one stream, only one serves it.
 func (t *tenant) listUnlisted(s *stream.Stream) error {
 	sh := t.engine.shared.Load()
-	if sh == nil || t.listing(s.Name) != nil {
+	if sh == nil || t.listing(s.Name) != nil && !sh.succeeds(t.name, s) {
 		return nil
 	}
 	if _, known := sh.list.Leader(); !known {

@@ -47,6 +47,8 @@ type Stream struct {
 	Holder string `json:"holder,omitempty"`
 	// Former is the position of the nats-server copy from which the group began, nil for other streams.
 	Former *layout.Former `json:"former,omitempty"`
+	// Found is when it was assigned because a server had it on disk, zero if it was created in this meta group.
+	Found time.Time `json:"found,omitzero"`
 	// Deleted is when it was deleted, zero for a stream that is there.
 	Deleted time.Time `json:"deleted,omitzero"`
 	// Membership is set if the entry is no stream, but the record of a server.
@@ -212,7 +214,7 @@ func (l *List) Delete(k Key) error {
 			delete(l.streams, old)
 		}
 	}
-	return l.Put(k, &Stream{ID: s.ID, Members: s.Members, Deleted: now})
+	return l.Put(k, &Stream{ID: s.ID, Members: s.Members, Created: s.Created, Found: s.Found, Deleted: now})
 }
 
 // Changes returns the changes since the last call as the entry for an index, nil if there are none.

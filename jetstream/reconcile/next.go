@@ -24,6 +24,8 @@ type Local struct {
 	// Offline is why a stream on disk is not open, and Cause classifies that.
 	Offline string
 	Cause   Cause
+	// Superseded is set if a newer stream has the name or subjects of the one that is open or offline here.
+	Superseded bool
 	// Migrated is set if a replica of a former nats-server cluster waits here (jetstream/regroup).
 	Migrated bool
 }
@@ -69,6 +71,7 @@ const (
 	Reopen                           // a failed replica
 	Replace                          // quarantine the replica, and create one if it is assigned here
 	Quarantine                       // the directory of an offline stream
+	Retire                           // quarantine a stream that has a successor
 	QuarantineMigrated               // the replica of a former cluster, since another one was chosen
 	Bootstrap                        // the group, from the unreplicated stream
 	SetMembers                       // tell the group which servers it should have
@@ -96,6 +99,12 @@ func Next(want *meta.Listing, have *Local) Step {
 		return Step{DeleteFiles, "it was deleted and its files are still here"}
 	case have.Replica != nil && have.Replica.Failed:
 		return Step{Reopen, "its replica has failed"}
+	case have.Superseded && have.MetaCurrent:
+		return Step{Retire, "a newer stream has its name or subjects"}
+	case have.Superseded:
+		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
+	case want != nil && have.Cause == Unassigned: // also if it is assigned elsewhere, or deleted: opening it settles that
+		return Step{Recover, "it is offline: " + have.Offline}
 	case want == nil || want.Settings == nil:
 		return Step{}
 	}
@@ -120,7 +129,7 @@ func nextForMissing(want *meta.Listing, have *Local) Step {
 		return Step{} // jetstream/regroup opens it
 	case have.Migrated:
 		return Step{QuarantineMigrated, "a replica of a former cluster is in its place"}
-	case have.Cause == Unassigned, have.Cause == NameTaken && want.Group == "": // it may have been assigned to this server's former name
+	case have.Cause == NameTaken && want.Group == "": // it may have been assigned to this server's former name
 		return Step{Recover, "it is offline: " + have.Offline}
 	case have.Cause == NameTaken && want.Group != "":
 		return Step{Quarantine, "another stream's directory is in its place"}

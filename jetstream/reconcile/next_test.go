@@ -65,6 +65,12 @@ func TestNext(t *testing.T) {
 		{"another stream's directory", r3, offline(NameTaken), Quarantine},
 		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), Recover},
 		{"another stream's directory, assigned elsewhere", assign("G", 3, others), offline(NameTaken), Done},
+		{"a stale replica, assigned elsewhere", assign("", 1, other), offline(Unassigned), Recover},
+		{"a stale replica, deleted", deleted, offline(Unassigned), Recover},
+		{"no assignment yet", nil, offline(Unassigned), Done},
+		{"superseded", assign("", 1, other), Local{Account: true, MetaCurrent: true, ID: "old", Superseded: true}, Retire},
+		{"superseded by its subjects", nil, Local{Account: true, MetaCurrent: true, Offline: "why", Cause: NameTaken, Superseded: true}, Retire},
+		{"superseded, old assignment", assign("", 1, other), Local{Account: true, ID: "old", Superseded: true}, Wait},
 		{"migrated, not chosen", r3, Local{Account: true, Migrated: true}, QuarantineMigrated},
 		{"migrated and chosen", assign("G", 3, all, bootstraps), Local{Account: true, Migrated: true}, Done},
 

@@ -143,11 +143,16 @@ func (r *Registrar) listStream(q *listRequest) *api.Error {
 	}
 	r.changes.Lock()
 	defer r.changes.Unlock()
+	if q.Offered && q.Entry.Former == nil {
+		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
+			return r.listFound(q, older)
+		}
+	}
 	if l := r.Streams.Live(q.Account, q.Stream); l != nil {
 		if l.ID != q.Entry.ID || q.Offered && (!slices.Equal(l.Members, q.Entry.Members) || q.Entry.Former != nil && l.Holder != q.Entry.Holder) {
 			return api.ErrStreamNameExist
 		}
-		q.Entry.Revision = l.Revision + 1
+		q.Entry.Revision, q.Entry.Found = l.Revision+1, l.Found
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	} else if !q.Offered { // a stream that is on a disk already is never refused for a limit
@@ -160,6 +165,29 @@ func (r *Registrar) listStream(q *listRequest) *api.Error {
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Put(k, &q.Entry) }))
+}
+
+// listFound lists a stream that a server has on disk, in place of older ones that conflict with it.
+func (r *Registrar) listFound(q *listRequest, older []*meta.Listing) *api.Error {
+	k := meta.Key{Account: q.Account, Stream: q.Stream}
+	if r.Streams.Live(k.Account, k.Stream) == nil && r.Blocks(k, q.Entry.ID) {
+		return api.ErrClusterNotAvail
+	}
+	q.Entry.Found = time.Now().UTC()
+	return r.changeError(r.Site.Change(func(l *meta.List) error {
+		if err := l.Put(k, &q.Entry); err != nil {
+			return err
+		}
+		for _, o := range older {
+			if o.Settings.Name == q.Stream {
+				continue
+			}
+			if err := l.Withdraw(meta.Key{Account: q.Account, Stream: o.Settings.Name}, q.Entry.ID); err != nil {
+				r.Log.Warnf("JetStream: %v", err) // the first change is staged, and has to be proposed
+			}
+		}
+		return nil
+	}))
 }
 
 // removeListed takes a stream out of the list, which this server leads.
