@@ -188,7 +188,7 @@ var graph = []layer{
 		may: join(helpers, "server/...", "conf", "trace/...", "jetstream/api", "jetstream/takeover", "jetstream/natsstore", "jetstream/vfs", "jetstream/store/...", "internal/metrics", "internal/process", "internal/slack", "internal/textfile", "internal/subject",
 			"internal/monitor", "internal/explain", "internal/tracepage", "internal/livepage", "internal/otlp", "internal/exporter", cobra, pflag, natsgo, nkeys, xsys, slimotlp),
 	},
-	{packages: []string{"internal/garbage", "internal/lint", "internal/testsum", "internal/logtest", "internal/seedtest"}},
+	{packages: []string{"internal/garbage", "internal/lint", "internal/testsum", "internal/tooltests", "internal/crosscheck", "internal/logtest", "internal/seedtest"}},
 	{packages: []string{"internal/storetest"}, may: []string{"internal/subject", "jetstream/store"}},
 	{packages: []string{"test/..."}, may: []string{"...", natsgo}, never: []string{module + "/cmd"}},
 }

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"slices"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -39,12 +39,52 @@ func read(t *testing.T, brief bool, input string) (*sum, string) {
 // A package counts as failed only where no test of it was told, so that every
 // failure counts once; a package without tests is not a skipped test.
 func TestSum(t *testing.T) {
-	s, out := read(t, false, events)
-	if got, want := []int{s.passed, s.failed, s.skipped}, []int{1, 3, 1}; !slices.Equal(got, want) {
-		t.Errorf("passed, failed, skipped %v, want %v", got, want)
+	got, ok := counts(t, false, events)
+	if want := "FAILED p TestBad\nFAILED p TestBad/sub\nFAILED q \n1 passed, 3 failed, 1 skipped\n"; got != want || ok {
+		t.Errorf("got %v and\n%swant\n%s", ok, got, want)
 	}
-	if out != "# q\n./q.go:3: undefined: x\n" {
-		t.Errorf("besides the closing line it said\n%s", out)
+}
+
+func counts(t *testing.T, complete bool, input string) (string, bool) {
+	t.Helper()
+	s, _ := read(t, false, input)
+	ok := s.report(complete)
+	return fmt.Sprint(s.out), ok
+}
+
+// A test counts once, a failure is not undone by a pass, and CI fails if a test that make test
+// leaves out is run by no other target.
+func TestSeveralRuns(t *testing.T) {
+	const (
+		test = `{"Package":"p","Test":"TestPeer",`
+		left = test + `"Action":"output","Output":"left to another target: needs haproxy"}` + "\n" + test + `"Action":"skip"}` + "\n"
+		pass = test + `"Action":"pass"}` + "\n"
+		fail = test + `"Action":"fail"}` + "\n"
+	)
+	for _, c := range []struct {
+		input    string
+		complete bool
+		want     string
+	}{
+		{left, false, "0 passed, 0 failed, 1 skipped\n"},
+		{left, true, "TestPeer: no target ran it\n0 passed, 1 failed, 0 skipped\n"},
+		{pass + left + pass, true, "1 passed, 0 failed, 0 skipped\n"},
+		{fail + pass, true, "0 passed, 1 failed, 0 skipped\n"},
+	} {
+		if got, ok := counts(t, c.complete, c.input); !strings.HasSuffix(got, c.want) || ok != strings.Contains(c.want, " 0 failed") {
+			t.Errorf("got %v and\n%swant\n%s", ok, got, c.want)
+		}
+	}
+}
+
+// Compiler errors and the stacks of a timeout belong to no test that has ended.
+func TestBriefShowsWhyAPackageFailed(t *testing.T) {
+	_, out := read(t, true, `{"ImportPath":"q","Action":"build-output","Output":"undefined: y\n"}
+{"Action":"output","Package":"p","Test":"TestHangs","Output":"panic: test timed out\n"}
+{"Action":"fail","Package":"p"}
+`)
+	if want := "undefined: y\nunfinished p TestHangs\npanic: test timed out\n"; !strings.HasPrefix(out, want) {
+		t.Errorf("got\n%swant\n%s", out, want)
 	}
 }
 
@@ -54,7 +94,9 @@ func TestBriefTellsWhatFailed(t *testing.T) {
 	for _, want := range []string{
 		"FAILED p TestBad/sub\n    p_test.go:9: got 1, want 2\n",
 		"FAILED p TestBad\n--- FAIL: TestBad\n",
-		"skipped p TestPeer\n    p_test.go:20: no nats-server here\n",
+		"skip p TestPeer\n    p_test.go:20: no nats-server here\n",
+		"./q.go:3: undefined: x\n",
+		"FAIL p                                    3 tests    0.0 s\n",
 		"FAILED q \nFAIL q [build failed]\n",
 	} {
 		if !strings.Contains(out, want) {
@@ -70,8 +112,8 @@ func TestBriefTellsWhatFailed(t *testing.T) {
 func TestLongLines(t *testing.T) {
 	long := `{"Action":"output","Package":"p","Test":"TestBad","Output":"` + strings.Repeat("x", 3<<20) + `"}` + "\n"
 	s, _ := read(t, false, long+`{"Action":"fail","Package":"p","Test":"TestBad"}`+"\n")
-	if s.failed != 1 {
-		t.Errorf("%d failed, want 1", s.failed)
+	if s.outcomes["p TestBad"] != failed {
+		t.Errorf("outcomes %v, want a failure", s.outcomes)
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/midge-nats/midge/test/harness"
 )
 
 // browser is a headless Chromium with one page. It is driven by the DevTools protocol: JSON
@@ -31,17 +33,10 @@ type browser struct {
 // browserLimit ends a browser that does not answer.
 const browserLimit = 5 * time.Minute
 
-// startBrowser starts the browser until the test ends. Without one the test is skipped, but
-// in CI, which installs it.
+// startBrowser starts the browser until the test ends.
 func startBrowser(t *testing.T) *browser {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
-	if err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal("CI has no browser: .ci/browser installs it")
-		}
-		t.Skip("no browser: Debian's package chromium has one")
-	}
+	path := harness.Tool(t, "chromium")
 	ctx, cancel := context.WithTimeout(context.Background(), browserLimit)
 	cmd := exec.CommandContext(ctx, path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",

@@ -199,12 +199,7 @@ func (d *recordingDialer) Dial(network, address string) (net.Conn, error) {
 // that listens already, so there is no start to wait for.
 func startHAProxy(t *testing.T, backend, options string) string {
 	t.Helper()
-	program, err := exec.LookPath("haproxy")
-	if err != nil {
-		if program, err = exec.LookPath("/usr/sbin/haproxy"); err != nil {
-			t.Skip("SKIPPED: haproxy is not installed; .ci/peers installs it")
-		}
-	}
+	program := harness.Tool(t, "haproxy")
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)

@@ -19,9 +19,8 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // The step that starts midge in GitHub Actions gives the tests its address, and
 // fails when an option is misspelled.
 func TestGitHubActions(t *testing.T) {
-	if _, err := exec.LookPath("jq"); err != nil {
-		t.Skip("SKIPPED: jq is not installed, the example for GitHub Actions needs it")
-	}
+	harness.Tool(t, "jq")
+	bash := harness.Tool(t, "bash")
 	workflow, err := os.ReadFile("../../deploy/ci/github-actions.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +45,7 @@ func TestGitHubActions(t *testing.T) {
 			}
 			// The server runs until the test closes the shell's input.
 			text := strings.Replace(script, c.right, c.typed, 1) + "\ncat; kill %1; wait\n"
-			cmd := exec.CommandContext(t.Context(), "bash", "-e", "-c", text)
+			cmd := exec.CommandContext(t.Context(), bash, "-e", "-c", text)
 			cmd.Dir = dir
 			cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "GITHUB_ENV="+filepath.Join(dir, "env"))
 			stdin, err := cmd.StdinPipe()

@@ -25,4 +25,6 @@
 //	MIDGE_TEST_ONLY  "binary" or "embedded", to run only that half.
 //	MIDGE_TEST_PEERS folders with nats-servers to test with, as in PATH, before
 //	                 those that are installed.
+//	MIDGE_SKIP_TOOLS     skips the tests that need other programs, installed or not.
+//	MIDGE_REQUIRE_TOOLS  fails the tests whose programs are missing.
 package harness

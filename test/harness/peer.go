@@ -20,15 +20,16 @@ const (
 	CurrentNATS = "2.15"
 )
 
-// Peer returns the path of a nats-server of a release, such as "2.9", and skips
-// the test, out loud, where none is installed. [PeerFolders] says where it
+// Peer returns the path of a nats-server of a release, such as "2.9". Without
+// one the test ends as [Missing] says. [PeerFolders] says where it
 // looks; what the file is called says nothing, its --version does.
 func Peer(t testing.TB, release string) string {
 	t.Helper()
+	needTool(t, "nats-server "+release)
 	peers.once.Do(func() { peers.byRelease = findPeers(PeerFolders()) })
 	path, ok := peers.byRelease[release]
 	if !ok {
-		t.Skipf("SKIPPED: no nats-server %s is installed, nothing is tested with it; .ci/peers installs it", release)
+		Missing(t, "nats-server "+release)
 	}
 	return path
 }

@@ -14,13 +14,14 @@ import (
 const LastRelease = "43d0fa8"
 
 // StartReleased is StartBinary with the midge of a released commit. It is built from the
-// repository's history at its first use, and kept in the user's cache. The test is skipped, out loud,
-// where the history does not have the commit.
+// repository's history at its first use, and kept in the user's cache. If the history does not have the
+// commit, the test ends as [Missing] says.
 func StartReleased(t testing.TB, commit, config string) Server {
 	t.Helper()
+	needTool(t, "midge "+commit)
 	top, err := exec.Command("git", "rev-parse", "--show-toplevel", "--verify", commit+"^{commit}").Output()
 	if err != nil {
-		t.Skipf("SKIPPED: the history here does not reach back to %s", commit)
+		Missing(t, "the history back to commit "+commit)
 	}
 	root, _, _ := strings.Cut(string(top), "\n")
 	path, err := buildReleased(root, commit)

@@ -28,7 +28,7 @@ const helmConfig = `{
 // the same volume.
 func TestHelmChart(t *testing.T) {
 	if os.Getenv("MIDGE_TEST_IMAGE") == "" {
-		t.Skip("SKIPPED: MIDGE_TEST_IMAGE names no image, the container image is not tested")
+		harness.Missing(t, "an image in MIDGE_TEST_IMAGE")
 	}
 	t.Parallel()
 	config := t.TempDir()

@@ -1,6 +1,6 @@
 // Package image tests the container image as people use it who ran another NATS
 // image before. It needs a Docker engine and the name of the image in
-// MIDGE_TEST_IMAGE; "make image-test" gives both.
+// MIDGE_TEST_IMAGE; "make docker" gives both.
 package image
 
 import (
@@ -28,7 +28,7 @@ func start(t *testing.T, files map[string]string, args ...string) *container {
 	t.Helper()
 	image := os.Getenv("MIDGE_TEST_IMAGE")
 	if image == "" {
-		t.Skip("SKIPPED: MIDGE_TEST_IMAGE names no image, the container image is not tested")
+		harness.Missing(t, "an image in MIDGE_TEST_IMAGE")
 	}
 	create := []string{"create", "-p", "127.0.0.1::4222", "--health-interval", "1s", "--health-timeout", "20s"}
 	for i, a := range args {
