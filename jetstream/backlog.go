@@ -23,11 +23,30 @@ const routeTimeout = time.Second
 
 // indexSubjects updates the index of subjects after a stream has changed in the meta group.
 func (sh *sharing) indexSubjects(k meta.Key) {
-	var subjects []string
 	if l := sh.streams.Live(k.Account, k.Stream); l != nil {
-		subjects = l.Settings.Subjects
+		sh.subjects.Set(k.Account, k.Stream, l.Settings.Subjects)
+	} else {
+		sh.subjects.Remove(k.Account, k.Stream)
 	}
-	sh.subjects.Set(k.Account, k.Stream, subjects)
+}
+
+// lacksLeader reports whether a stream has no leader: its replica here knows of none or, without one, too few
+// of its servers are online. It runs on publishers' goroutines.
+func (sh *sharing) lacksLeader(account, stream string) bool {
+	l := sh.streams.Live(account, stream)
+	if l == nil {
+		return false
+	}
+	if m := sh.copies.OfGroup(l.Group); m != nil {
+		return m.Leadership().Leader == ""
+	}
+	online, st := 0, sh.site.State()
+	for _, server := range l.Members {
+		if st.IsPresent(server) {
+			online++
+		}
+	}
+	return 2*online <= len(l.Members)
 }
 
 // newThrottle returns the throttle for what this server forwards to a stream.

@@ -88,6 +88,7 @@ func (t *tenant) publishElection(what string, ev *advisory.ElectionEvent) {
 // publishLost reports a stream that has had no leader for long.
 func (t *tenant) publishLost(m *member.Member) {
 	ev := advisory.ElectionEvent{Stream: m.Stream.Name, Replicas: t.replicas(m, true)}
+	t.warnLost(m, ev.Replicas)
 	t.publishElection("QUORUM_LOST", &ev)
 	err := layout.EachConsumer(t.engine.opts.FS, m.Stream.Dir, func(n layout.ConsumerNote) {
 		ev.Consumer = n.Name
@@ -96,6 +97,26 @@ func (t *tenant) publishLost(m *member.Member) {
 	if err != nil {
 		t.engine.log.Debugf("JetStream stream '%s > %s': %v", t.name, m.Stream.Name, err)
 	}
+}
+
+// warnLost logs the ways out for a stream without a leader, once for each time that it loses one.
+func (t *tenant) warnLost(m *member.Member, replicas []*api.Replica) {
+	sh, name := t.engine.shared.Load(), m.Stream.Name
+	l, st := sh.streams.Live(t.name, name), sh.site.State()
+	if l == nil || !m.IsNewlyLost() {
+		return
+	}
+	var missing []string
+	for _, r := range st.AddLost(replicas, l) {
+		if r.Offline {
+			missing = append(missing, r.Name)
+		}
+	}
+	way := "go on without them (midge js rescue " + name + " --account " + t.name + ")"
+	if l.Settings.Replicas <= 2 && m.Survives(l.Members) {
+		way = "go on with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
+	}
+	t.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and these of its servers are offline: %q: bring its servers back with their disks, or %s, or delete the stream", t.name, name, missing, way)
 }
 
 // LameDuck has other servers lead what this one does. It keeps its copies, and serves streams that nobody

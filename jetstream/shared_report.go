@@ -48,6 +48,9 @@ func (e *Engine) listProblems() []api.HealthProblem {
 		if st.Removed {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.RemovedText(e.opts.ServerName)}}
 		}
+		if st.Misnamed != nil {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + st.Misnamed.Error()}}
+		}
 		isOpen := func(k meta.Key) bool {
 			if t := e.tenant(k.Account); t != nil {
 				return t.stream(k.Stream) != nil

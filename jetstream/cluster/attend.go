@@ -115,7 +115,7 @@ func (s *Site) warnOfSilence(others []*Member, belong []quorum.Member) {
 			missing = append(missing, m.Server)
 		}
 	}
-	s.opt.Log.Warnf("JetStream cluster: nobody leads the list of streams: %d of %d servers that keep it are missing: %q", len(missing), len(belong), missing)
+	s.opt.Log.Warnf("JetStream cluster: nobody leads the list of streams: %d of %d servers that keep it are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(belong), missing)
 }
 
 var (

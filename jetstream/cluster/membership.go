@@ -52,7 +52,7 @@ func (s *Site) noteCommitted(k meta.Key, st *meta.Stream) {
 }
 
 // Remove records that a server is removed. This server must lead the meta group. The server loses its
-// vote soon after, and stays removed until Admit is called or it has a new disk.
+// vote soon after, and stays removed until Admit is called or it has a new disk, under whatever name.
 func (s *Site) Remove(server string) error {
 	return s.Change(func(l *meta.List) error {
 		record, known := s.memberships[server]
@@ -76,14 +76,14 @@ func (s *Site) Remove(server string) error {
 		if disk, ok := s.driver.host.DiskOf(server); ok {
 			record.Disk = disk
 		}
-		return l.PutMembership(meta.Membership{Server: server, Disk: record.Disk, Removed: true})
+		return l.PutMembership(meta.Membership{Server: server, Disk: record.Disk, Removed: true, Place: record.Place})
 	})
 }
 
 // Admit takes back the removal of a server. This server must lead the meta group.
 func (s *Site) Admit(server string) error {
 	return s.Change(func(l *meta.List) error {
-		record, known := s.memberships[server]
+		record, known := s.memberships[s.memberships.CurrentName(server)]
 		if !known {
 			return ErrNotMember
 		}
@@ -99,28 +99,46 @@ func (s *Site) manageMembers() {
 	}
 	var voters, observers []string
 	if s.group.Leads() { // else nothing, which would be outdated by the time it leads
-		var present []string
-		for _, o := range s.others.present(time.Now()) {
-			if o.List == "" || o.List == s.self.List {
-				present = append(present, o.Server)
-			}
-		}
+		present := s.describePresent()
 		voters, observers = s.memberships.chooseMembers(s.group.Members(), present)
-		s.recordMembers(append(present, s.opt.Server))
+		s.recordMembers(present)
 	}
 	s.group.Want(voters)
 	s.group.WantObservers(observers)
 }
 
+// describePresent returns the servers that may belong to this meta group, this one too. Disk is 0 where
+// it is not known yet.
+func (s *Site) describePresent() Memberships {
+	present := make(Memberships)
+	for _, o := range append(s.others.present(time.Now()), &s.self) {
+		if o.List != "" && o.List != s.self.List {
+			continue
+		}
+		m := meta.Membership{Server: o.Server, Place: encodePlace(s.memberships[o.Server].Place, o.Place)}
+		if disk, ok := s.driver.host.DiskOf(o.Server); ok {
+			m.Disk = disk
+		}
+		present[o.Server] = m
+	}
+	return present
+}
+
 // chooseMembers returns the servers that should vote in the meta group, and those that only follow it.
-func (ms Memberships) chooseMembers(members []quorum.Member, present []string) (voters, observers []string) {
-	servers := slices.Clone(present)
+func (ms Memberships) chooseMembers(members []quorum.Member, present Memberships) (voters, observers []string) {
+	var servers []string
+	removals := slices.ContainsFunc(slices.Collect(maps.Values(ms)), func(r meta.Membership) bool { return r.Removed })
+	for server, m := range present {
+		if m.Disk != 0 || !removals { // else it may be a removed server under a new name
+			servers = append(servers, server)
+		}
+	}
 	for _, m := range members {
 		servers = append(servers, m.Server)
 	}
 	slices.Sort(servers)
 	for _, server := range slices.Compact(servers) {
-		if ms[server].Removed {
+		if ms[server].Removed || ms.findDisk(present[server].Disk).Removed {
 			observers = append(observers, server)
 		} else {
 			voters = append(voters, server)
@@ -131,17 +149,11 @@ func (ms Memberships) chooseMembers(members []quorum.Member, present []string) (
 
 // recordMembers proposes the records that the present servers need. It does not wait for the result:
 // what is not committed comes up again.
-func (s *Site) recordMembers(present []string) {
+func (s *Site) recordMembers(present Memberships) {
 	if !s.self.Usable || len(s.waiting) > 0 { // a pending change may be to the same record
 		return
 	}
-	disks := make(map[string]uint64)
-	for _, server := range present {
-		if disk, ok := s.driver.host.DiskOf(server); ok {
-			disks[server] = disk
-		}
-	}
-	records := s.memberships.findChanges(disks)
+	records := s.memberships.findChanges(present)
 	if len(records) == 0 {
 		return
 	}
@@ -159,23 +171,6 @@ func (s *Site) recordMembers(present []string) {
 	s.proposeWaiting()
 }
 
-// findChanges returns the records that have to be written, given the disks of the present servers. A new
-// disk ends a removal, and a known disk under another name is a rename.
-func (ms Memberships) findChanges(disks map[string]uint64) (records []meta.Membership) {
-	for _, server := range slices.Sorted(maps.Keys(disks)) {
-		disk := disks[server]
-		if r := ms[server]; r.Disk != disk || r.RenamedTo != "" {
-			records = append(records, meta.Membership{Server: server, Disk: disk})
-		}
-		for _, r := range ms {
-			if _, present := disks[r.Server]; !present && r.Disk == disk && r.RenamedTo != server {
-				records = append(records, meta.Membership{Server: r.Server, Disk: disk, RenamedTo: server})
-			}
-		}
-	}
-	return records
-}
-
 // listMembers returns the members of the meta group, without removed servers that only follow it.
 func (s *Site) listMembers() []quorum.Member {
 	return slices.DeleteFunc(s.group.Members(), func(m quorum.Member) bool {
@@ -191,8 +186,7 @@ func (s *Site) listAdmitted() []*Member {
 // isRemoved reports whether this server was removed, rather than a predecessor of the same name.
 func (s *Site) isRemoved() bool {
 	disk, _ := s.driver.host.DiskOf(s.opt.Server)
-	r := s.memberships[s.opt.Server]
-	return r.Removed && r.Disk == disk
+	return s.memberships.findDisk(disk).Removed
 }
 
 // excludeRemoved marks a removed server as one that gets no new replicas.

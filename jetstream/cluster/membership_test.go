@@ -2,11 +2,15 @@ package cluster
 
 import (
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/quorum"
 )
 
@@ -122,19 +126,18 @@ func TestRenamedServersStayMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
 		defer n.stopAll()
-		rename := func(from, to string) { n.disks[to], n.logs[to] = n.disks[from], n.logs[from] }
 		n.start("A1", "A2", "A3")
 		n.check(n.add(n.expectMembers("A1", "A2", "A3"), "S"))
 
 		n.kill("A1")
-		rename("A1", "B1")
+		n.rename("A1", "B1")
 		n.start("B1")
 		n.expectMembers("B1", "A2", "A3")
 
 		n.stopAll()
-		rename("B1", "A1")
-		rename("A2", "C2")
-		rename("A3", "C3")
+		n.rename("B1", "A1")
+		n.rename("A2", "C2")
+		n.rename("A3", "C3")
 		n.start("A1", "C2", "C3")
 		leader := n.expectMembers("A1", "C2", "C3")
 		n.has([]string{"A1", "C2", "C3"}, "S")
@@ -144,11 +147,82 @@ func TestRenamedServersStayMembers(t *testing.T) {
 		}
 
 		n.start("D4")
-		delete(n.disks, "A2")
 		n.start("A2") // another server takes a former name
 		leader = n.expectMembers("A1", "A2", "C2", "C3", "D4")
 		if got := n.sites[leader].State().Memberships.CurrentName("A2"); got != "A2" {
 			t.Errorf("the new A2 is taken for %s", got)
+		}
+	})
+}
+
+// A removed server stays removed under a new name, also after a new server has taken its former one. [JC-37]
+func TestRemovalSticksThroughRenames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.start("N1", "N2", "N3", "N4")
+		n.check(n.sites[n.expectMembers("N1", "N2", "N3", "N4")].Remove("N4"))
+		n.expectMembers("N1", "N2", "N3")
+		n.stop("N4")
+		n.expectMembers("N1", "N2", "N3")
+		n.rename("N4", "X")
+		n.start("X")
+		n.expectMembers("N1", "N2", "N3")
+
+		n.stop("X")
+		n.rename("X", "Y")
+		n.start("X")
+		n.expectMembers("N1", "N2", "N3", "X")
+		n.start("Y")
+		n.check(n.sites[n.expectMembers("N1", "N2", "N3", "X")].Admit("Y"))
+		n.expectMembers("N1", "N2", "N3", "X", "Y")
+	})
+}
+
+// rename gives the disk of a server that is down to another name.
+func (n *network) rename(from, to string) {
+	n.disks[to], n.logs[to] = n.disks[from], n.logs[from]
+	delete(n.disks, from)
+}
+
+// A server cannot know that it has the name of a member that joined while it was away. It learns that, and
+// no record changes.
+func TestRenameToAnUnknownMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.start("N1", "N2", "N3")
+		n.expectMembers("N1", "N2", "N3")
+		n.stop("N3")
+		n.start("N4", "N5")
+		n.expectMembers("N1", "N2", "N3", "N4", "N5")
+		n.stop("N4")
+		before := n.sites["N1"].State().Memberships
+		n.rename("N3", "N4")
+		n.start("N4")
+		n.wait(8 * time.Second)
+		if err := n.sites["N4"].State().Misnamed; err == nil || !strings.Contains(err.Error(), `store of server "N3"`) {
+			t.Errorf("it says %v", err)
+		}
+		if after := n.sites["N1"].State().Memberships; !maps.Equal(before, after) {
+			t.Errorf("the records were %v, and are %v", before, after)
+		}
+	})
+}
+
+// A server that has never heard an absent member can assign a replica to it.
+func TestPlaceOfAMemberNeverHeard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.start("N1", "N2", "N3")
+		n.expectMembers("N1", "N2", "N3")
+		n.stopAll()
+		n.start("N1", "N2")
+		st := n.sites[n.expectMembers("N1", "N2", "N3")].State()
+		servers, err := new(Placer).Choose(st, meta.Key{Account: "A", Stream: "S"}, &api.StreamConfig{Replicas: 3}, "C")
+		if err != nil || len(servers) != 3 || servers[0] == "N3" {
+			t.Errorf("the stream is placed on %q: %v", servers, err)
 		}
 	})
 }

@@ -44,6 +44,21 @@ func (p *Placer) Remember(s *Site) {
 	}
 }
 
+// encodePlace returns a place for a server's record in the meta group. recorded is what that has now, and
+// stays unless the configuration has changed.
+func encodePlace(recorded string, p Place) string {
+	if old, ok := decodePlace(recorded); ok && isSamePlace(old, p) {
+		return recorded
+	}
+	text, _ := json.Marshal(Place{Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File}) // strings and numbers cannot fail
+	return string(text)
+}
+
+func decodePlace(recorded string) (p Place, ok bool) {
+	ok = json.Unmarshal([]byte(recorded), &p) == nil
+	return p, ok
+}
+
 // isSamePlace ignores what changes all the time, such as the free space.
 func isSamePlace(a, b Place) bool {
 	return a.Cluster == b.Cluster && a.UniqueTag == b.UniqueTag && slices.Equal(a.Tags, b.Tags)
@@ -55,6 +70,13 @@ func (p *Placer) rememberLocked(st *State) {
 	}
 	if st.CaughtUp { // until then Members may be those of long ago
 		maps.DeleteFunc(p.known, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
+	}
+	for _, server := range st.Members {
+		if _, heard := p.known[server]; !heard {
+			if place, ok := decodePlace(st.Memberships[server].Place); ok {
+				p.known[server] = place
+			}
+		}
 	}
 	for _, m := range st.Present {
 		m.Place.Obstacles = nil

@@ -104,6 +104,8 @@ type State struct {
 	// Memberships has the servers that are or were members. Removed is set if this server was removed.
 	Memberships Memberships
 	Removed     bool
+	// Misnamed is set if this server has the name of a member that joined while it was away.
+	Misnamed error
 }
 
 // change is a change of the list that a caller waits for.
@@ -141,6 +143,9 @@ func Open(opt Options) (*Site, error) {
 		if err := s.restartList(name); err != nil {
 			return nil, fmt.Errorf("open the list of streams: %w", errors.Join(err, s.journal.Close()))
 		}
+	}
+	if err := s.checkOwnName(s.isAssigned(opt.Server)); err != nil {
+		return nil, errors.Join(err, s.list.Close(), s.journal.Close())
 	}
 	alone := s.list == nil && s.self.Size == 1
 	s.driver.start()
@@ -487,6 +492,9 @@ func (s *Site) publishState() {
 	}
 	s.stale = false
 	next := &State{CaughtUp: caughtUp, Memberships: s.memberships, Removed: s.isRemoved() && (caughtUp || old.Removed)}
+	if next.Misnamed = s.checkOwnName(false); next.Misnamed != nil && old.Misnamed == nil {
+		s.opt.Log.Errorf("JetStream cluster: %v", next.Misnamed)
+	}
 	if s.group != nil {
 		list, others := s.listMembers(), s.listAdmitted()
 		// Add all present servers first: a list with two of three could not survive losing one.

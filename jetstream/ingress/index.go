@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"bytes"
 	"slices"
 	"sync"
 
@@ -13,12 +14,14 @@ import (
 type Index struct {
 	// NewThrottle returns the throttle of a stream. It is immutable.
 	NewThrottle func(account, stream string) *Throttle
+	// LacksLeader reports whether a stream is known to have no leader. It is immutable, and may be nil.
+	LacksLeader func(account, stream string) bool
 
 	mu       sync.RWMutex // guards the field below
 	accounts map[string]*accountIndex
 }
 
-// accountIndex is the streams of one account that have subjects.
+// accountIndex is the streams of one account.
 type accountIndex struct {
 	byName    map[string]*entry
 	bySubject *sublist.Sublist[*entry]
@@ -31,8 +34,15 @@ type entry struct {
 	throttle *Throttle
 }
 
-// Set records the subjects of a stream, none for one that was deleted.
+// Set records the subjects of a stream.
 func (x *Index) Set(account, stream string, subjects []string) {
+	x.set(account, stream, subjects, true)
+}
+
+// Remove forgets a stream.
+func (x *Index) Remove(account, stream string) { x.set(account, stream, nil, false) }
+
+func (x *Index) set(account, stream string, subjects []string, exists bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	a := x.accounts[account]
@@ -50,7 +60,7 @@ func (x *Index) Set(account, stream string, subjects []string) {
 	for _, subj := range subjects {
 		_ = a.bySubject.Insert(subj, "", e) // an invalid subject matches no message
 	}
-	if a.byName[stream] = e; len(subjects) == 0 {
+	if a.byName[stream] = e; !exists {
 		delete(a.byName, stream)
 	}
 	if x.accounts == nil {
@@ -85,7 +95,45 @@ func (x *Index) Find(acc *core.Account, subject []byte) string {
 	if e := x.find(acc.Name(), subject); e != nil {
 		return e.name
 	}
+	// Nobody may subscribe because the consumer is unknown, so that says nothing about the leader.
+	if e := x.findByName(acc.Name(), consumerStream(subject)); e != nil && x.LacksLeader != nil && x.LacksLeader(acc.Name(), e.name) {
+		return e.name
+	}
 	return ""
+}
+
+func (x *Index) findByName(account string, stream []byte) *entry {
+	if len(stream) == 0 {
+		return nil
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if a := x.accounts[account]; a != nil {
+		return a.byName[string(stream)]
+	}
+	return nil
+}
+
+// fullAckDots is how many dots follow the prefix of an acknowledgement's subject if that begins with a
+// domain and an account.
+const fullAckDots = 8
+
+// consumerStream returns the stream that the subject of a pull request or an acknowledgement names, nil for
+// other subjects.
+func consumerStream(subject []byte) []byte {
+	dot := []byte{'.'}
+	rest, ok := bytes.CutPrefix(subject, []byte("$JS.API.CONSUMER.MSG.NEXT."))
+	if !ok {
+		if rest, ok = bytes.CutPrefix(subject, []byte("$JS.ACK.")); !ok {
+			return nil
+		}
+		if bytes.Count(rest, dot) >= fullAckDots {
+			_, rest, _ = bytes.Cut(rest, dot)
+			_, rest, _ = bytes.Cut(rest, dot)
+		}
+	}
+	stream, _, _ := bytes.Cut(rest, dot)
+	return stream
 }
 
 // Forwarded implements core.Streams.

@@ -31,3 +31,9 @@ func (m *Member) LacksLeader(d time.Duration) bool {
 func (m *Member) IsBehind(d time.Duration) bool {
 	return m != nil && (m.Leadership().Leader == "" || !m.answering.Load()) && time.Since(m.Leadership().Since) >= d
 }
+
+// IsNewlyLost reports whether ShouldReportLost has returned true for the first time since the last leader.
+// The same goroutine calls it.
+func (m *Member) IsNewlyLost() bool {
+	return m.lost.Sub(m.Leadership().Since) < lostPatience+lostInterval
+}

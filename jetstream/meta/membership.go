@@ -15,6 +15,8 @@ type Membership struct {
 	Removed bool `json:"removed,omitempty"`
 	// RenamedTo is the name under which the disk is in use now, "" if it has not changed.
 	RenamedTo string `json:"renamed_to,omitempty"`
+	// Place is the server's cluster, tags and limits as JSON, for assigning replicas to it while it is away.
+	Place string `json:"place,omitempty"`
 }
 
 // A membership is stored as the tombstone of a stream that cannot exist, so that earlier versions

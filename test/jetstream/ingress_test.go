@@ -148,6 +148,19 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 		if before["stream_no_leader"] != 1 || after["stream_no_leader"] != 11 || after["no_interest"] != before["no_interest"]+1 {
 			t.Errorf("dropped %v and then %v, want 1 and 11 without a leader, and one more without interest", before, after)
 		}
+		for _, subject := range []string{"$JS.API.CONSUMER.MSG.NEXT.%s.C", "$JS.ACK.%s.C.1.1.1.1.0", "$JS.ACK._.hash.%s.C.1.1.1.1.0"} {
+			harness.Until(t, subject+" is traced as without a leader", func() bool { // once the servers count as offline
+				harness.PublishMsg(t, nc, &nats.Msg{Subject: fmt.Sprintf(subject, "ORDERS"), Header: nats.Header{trace.DestHeader: {"traces"}, trace.OnlyHeader: {"true"}}})
+				return strings.Contains(string(harness.Next(t, traces).Data), trace.NoLeader)
+			})
+			before = droppedOn(t, srv)
+			harness.Publish(t, nc, fmt.Sprintf(subject, "ORDERS"), "")
+			harness.Publish(t, nc, fmt.Sprintf(subject, "GONE"), "")
+			harness.Flush(t, nc)
+			if after := droppedOn(t, srv); after["stream_no_leader"] != before["stream_no_leader"]+1 || after["no_interest"] != before["no_interest"]+1 {
+				t.Errorf("%s: dropped %v and then %v, want one more of each", subject, before, after)
+			}
+		}
 	}
 }
 

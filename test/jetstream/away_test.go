@@ -1,0 +1,57 @@
+package jetstream_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// awaitLog waits until a server has logged a text.
+func (s *sharedCluster) awaitLog(server int, text string) {
+	s.t.Helper()
+	s.await("the log has "+text, func() error {
+		if !strings.Contains(s.servers[server].Log(), text) {
+			return errors.New("it has not")
+		}
+		return nil
+	})
+}
+
+// A stream with three replicas is restored while one server of three is away. It keeps its configuration, and
+// that server gets its replica when it returns. [J-120]
+func TestRestoreWhileOneIsAway(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	about, chunks := backup(t, s.conns[s.fill(s.clients[0], "S", 3)], "S")
+	check(t, s.clients[0].DeleteStream(t.Context(), "S"))
+	s.stop(2)
+	s.expectCode(s.conns[0], "STREAM.INFO.S", "", 10059) // once there is a meta leader
+	restore(t, s.conns[0], "S", about, chunks)
+	s.awaitDetail(s.conns[0], "S", "N3: the server is offline")
+	if info := must[*jetstream.StreamInfo](t)(s.describe(s.clients[0], "S")); info.Config.Replicas != 3 {
+		t.Fatalf("it is restored with %d replicas", info.Config.Replicas)
+	}
+	s.start(2)
+	s.holders("S", 3)
+	harness.Until(t, "the third replica has all messages", func() bool { return s.readJsz(2).Messages == fillCount })
+}
+
+// Two of three servers are lost. The log of the third names the ways out for the meta group and for each stream.
+func TestLogNamesTheWayOut(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.fill(s.clients[0], "THREE", 3)
+	left := s.fill(s.clients[0], "TWO", 2)
+	other := s.holders("TWO", 2)[1]
+	s.stop((left + 1) % 3)
+	s.stop((left + 2) % 3)
+	s.awaitLog(left, fmt.Sprintf("'A > TWO' has no leader, and these of its servers are offline: [%q]: bring its servers back with their disks, "+
+		"or go on with one replica, which loses nothing (nats stream edit TWO --replicas 1), or delete the stream", other))
+	s.awaitLog(left, "or go on without them (midge js rescue THREE --account A)")
+	s.awaitLog(left, "start them with their disks or, if those are lost for good, run midge js rescue")
+}

@@ -1,0 +1,142 @@
+package jetstream_test
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// configAs returns the configuration of a server that is down, with another name.
+func (s *sharedCluster) configAs(i int, name string) string {
+	s.servers[i] = nil
+	return strings.Replace(s.config(i), fmt.Sprintf("N%d\n", i+1), name+"\n", 1)
+}
+
+// startAs starts a server on its store, under another name.
+func (s *sharedCluster) startAs(i int, name string) {
+	s.t.Helper()
+	s.servers[i] = harness.StartEmbedded(s.t, s.configAs(i, name))
+	s.conns[i] = harness.Connect(s.t, s.servers[i], nats.UserInfo("a", "a"))
+	s.clients[i] = must[jetstream.JetStream](s.t)(jetstream.New(s.conns[i]))
+}
+
+// expectRefusedAs checks that a server does not start under the name of another member, and says what to do.
+func (s *sharedCluster) expectRefusedAs(i int, name string) {
+	s.t.Helper()
+	file := filepath.Join(s.t.TempDir(), "server.conf")
+	check(s.t, os.WriteFile(file, []byte("listen: \"127.0.0.1:-1\"\n"+s.configAs(i, name)), 0o600))
+	opts, _, err := conf.Load(file)
+	check(s.t, err)
+	opts.NoLog, opts.NoSigs = true, true
+	srv := must[*server.Server](s.t)(server.NewServer(opts))
+	srv.Start()
+	srv.Shutdown()
+	want := fmt.Sprintf(`this is the store of server "N%d", and %q is the name of another member of the cluster: set server_name back`, i+1, name)
+	if err := srv.StartError(); err == nil || !strings.Contains(err.Error(), want) {
+		s.t.Fatalf("N%d starts as %s: %v", i+1, name, err)
+	}
+}
+
+// Two servers cannot swap their names at once. They can by way of a third name, and keep their streams. [JC-37]
+func TestServersSwapNames(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	on := make([]string, 3)
+	for i := 0; slices.Contains(on, ""); i++ {
+		name := fmt.Sprint("S", i)
+		on[s.fill(s.clients[0], name, 1)] = name
+	}
+	s.stop(0)
+	s.stop(1)
+	s.servers[0], s.servers[1] = nil, nil
+	s.expectRefusedAs(0, "N2")
+	s.expectRefusedAs(1, "N1")
+
+	s.start(1)
+	for _, step := range []struct {
+		server int
+		name   string
+	}{{0, "N9"}, {1, "N1"}, {0, "N2"}} {
+		if s.clients[step.server] != nil {
+			s.stop(step.server)
+		}
+		s.startAs(step.server, step.name)
+		for i := range s.servers {
+			s.awaitHealth(i, "", http.StatusOK, "ok")
+		}
+		if got := s.holders(on[step.server], 1)[0]; got != step.name {
+			t.Fatalf("the stream of %s is on %s", step.name, got)
+		}
+		s.fill(s.clients[step.server^1], "AFTER"+step.name, 3) // so all have seen the new assignment
+	}
+	for _, name := range on {
+		s.awaitWhole(s.clients[2], name)
+	}
+}
+
+// A removed server stays out under a new name, and serves the stream that only it has. [JC-37]
+func TestRemovedServerIsRenamed(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.fill(s.clients[0], "THREE", 3)
+	at := s.fill(s.clients[0], "ONE", 1)
+	system := s.system((at + 1) % 3)
+	s.expectCode(system, "SERVER.REMOVE", peerRequest(at), 0)
+	s.holders("THREE", 2, fmt.Sprint("N", at+1))
+	s.stop(at)
+	s.startAs(at, "N9")
+	s.awaitWhole(s.clients[at], "ONE")
+	s.awaitHealth(at, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
+	s.awaitKeepers(2)
+	s.holders("THREE", 2, "N9")
+	s.expectCode(system, "SERVER.ADMIT", `{"peer":"N9"}`, 0)
+	s.awaitKeepers(3)
+	s.holders("THREE", 3)
+	s.awaitHealth(at, "", http.StatusOK, "ok")
+}
+
+// In two clusters that a gateway joins, a server is renamed, removed and admitted while the other cluster has
+// the meta leader. Its replicas stay in its cluster. [JC-37]
+func TestMembershipAcrossGateways(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 5, 3)
+	system := s.system(0)
+	if indexOf(s.readJsz(0).Meta.Leader) >= 2 {
+		s.expectCode(system, "META.LEADER.STEPDOWN", `{"placement":{"cluster":"NEAR"}}`, 0)
+	}
+	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3, Placement: &jetstream.Placement{Cluster: "FAR"}}, 3)
+	one := ""
+	for i := 0; one == ""; i++ {
+		name := fmt.Sprint("ONE", i)
+		s.create(jetstream.StreamConfig{Name: name, Placement: &jetstream.Placement{Cluster: "FAR"}}, 2)
+		if s.holders(name, 1)[0] == "N5" {
+			one = name
+		}
+	}
+	s.stop(4)
+	s.startAs(4, "N9")
+	s.holders("S", 3, "N5")
+	s.holders(one, 1, "N5")
+	s.awaitKeepers(5)
+
+	s.expectCode(system, "SERVER.REMOVE", `{"peer":"N9"}`, 0)
+	s.awaitHealth(4, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
+	s.awaitKeepers(4)
+	s.holders("S", 2, "N9", "N1", "N2")
+	s.expectCode(system, "SERVER.ADMIT", `{"peer":"N9"}`, 0)
+	s.holders("S", 3, "N1", "N2")
+	s.awaitKeepers(5)
+	s.expectMessages("S", 3)
+	s.expectMessages(one, 2)
+}
