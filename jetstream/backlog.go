@@ -24,7 +24,7 @@ const routeTimeout = time.Second
 // indexSubjects updates the index of subjects after a stream has changed in the meta group.
 func (sh *sharing) indexSubjects(k meta.Key) {
 	if l := sh.streams.Live(k.Account, k.Stream); l != nil {
-		sh.subjects.Set(k.Account, k.Stream, l.Settings.Subjects)
+		sh.subjects.Set(k.Account, k.Stream, l.Settings.Subjects, func() bool { return sh.lacksLeader(k.Account, k.Stream) })
 	} else {
 		sh.subjects.Remove(k.Account, k.Stream)
 	}

@@ -236,7 +236,7 @@ func subscribeRules(r access.Rules) (allow, deny []string) {
 // setSpokePermissions applies the user's permissions, the spoke's own denials, and the denials that
 // follow from the two domains. [L-14] [L-16]
 func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkConnect) error {
-	both, outgoing := c.domainDenials(c.account, said.Domain)
+	both, outgoing := c.domainDenials(c.account, said.Domain, false)
 	var rules access.Rules
 	if p != nil {
 		rules = p.Rules()

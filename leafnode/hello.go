@@ -120,7 +120,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	if info.Export != nil {
 		r.PublishAllow, r.PublishDeny = info.Export.Allow, info.Export.Deny
 	}
-	both, outgoing := c.domainDenials(c.account, info.Domain)
+	both, outgoing := c.domainDenials(c.account, info.Domain, c.meetsOtherMetaGroup(info))
 	r.SubscribeDeny = slices.Concat(r.SubscribeDeny, c.remote.DenyImports, both)
 	r.PublishDeny = slices.Concat(r.PublishDeny, c.remote.DenyExports, both, outgoing)
 	sending, err := access.NewPermissions(r)

@@ -37,6 +37,8 @@ type Deps struct {
 	Cluster func() string
 	// System is the system account, nil without one.
 	System func() *core.Account
+	// HasMetaGroup reports whether this server has JetStream together with a cluster. It may be nil.
+	HasMetaGroup func() bool
 	// Gateways is set if this server has gateways: answers for other clusters are to
 	// come here.
 	Gateways bool

@@ -34,6 +34,7 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.Proxied) (*leaf
 	return leafnode.New(leafnode.Deps{
 		Broker: s.broker, Info: newInfo(s.fullInfo), WebURLs: s.clusterWebAddrs, OtherURLs: s.otherLeafAddrs, Authenticate: own.authenticate, System: s.systemAccount,
 		Trust: s.keepIfTrusted, Account: s.usedAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, Gateways: opts.Gateway.Name != "",
+		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && sharesStreams(o) },
 	}, set), nil
 }
 

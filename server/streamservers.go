@@ -3,7 +3,9 @@ package server
 import (
 	"math"
 	"net/url"
+	"slices"
 
+	"github.com/midge-nats/midge/gateway"
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
@@ -34,6 +36,7 @@ func (s *Server) countStreamServers(opts *Options) int {
 		case p.Domain != opts.JetStreamDomain && !configured: // behind a leafnode connection of the system account
 		case p.Foreign:
 			return math.MaxInt32
+		case !configured && !s.hasGatewayTo(p.Cluster): // likewise, in the same domain
 		case p.Streams:
 			with[p.Cluster]++
 		case configured:
@@ -48,6 +51,14 @@ func (s *Server) countStreamServers(opts *Options) int {
 		total += n
 	}
 	return total
+}
+
+// hasGatewayTo reports whether a gateway connects this server with a cluster.
+func (s *Server) hasGatewayTo(cluster string) bool {
+	return s.gateways != nil && slices.ContainsFunc(slices.Concat(s.gateways.Outbound(), s.gateways.Inbound()), func(c *gateway.Conn) bool {
+		info := c.Info()
+		return info != nil && info.Gateway == cluster
+	})
 }
 
 // countOthers returns how many configured routes lead to other servers. Some may turn out later to

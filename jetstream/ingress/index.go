@@ -14,8 +14,6 @@ import (
 type Index struct {
 	// NewThrottle returns the throttle of a stream. It is immutable.
 	NewThrottle func(account, stream string) *Throttle
-	// LacksLeader reports whether a stream is known to have no leader. It is immutable, and may be nil.
-	LacksLeader func(account, stream string) bool
 
 	mu       sync.RWMutex // guards the field below
 	accounts map[string]*accountIndex
@@ -32,17 +30,16 @@ type entry struct {
 	name     string
 	subjects []string // guarded by Index.mu
 	throttle *Throttle
-}
-
-// Set records the subjects of a stream.
-func (x *Index) Set(account, stream string, subjects []string) {
-	x.set(account, stream, subjects, true)
+	// lacksLeader is immutable.
+	lacksLeader func() bool
 }
 
 // Remove forgets a stream.
-func (x *Index) Remove(account, stream string) { x.set(account, stream, nil, false) }
+func (x *Index) Remove(account, stream string) { x.Set(account, stream, nil, nil) }
 
-func (x *Index) set(account, stream string, subjects []string, exists bool) {
+// Set records the subjects of a stream. lacksLeader reports whether it is known to have no leader; that of
+// the first call stays.
+func (x *Index) Set(account, stream string, subjects []string, lacksLeader func() bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	a := x.accounts[account]
@@ -51,7 +48,7 @@ func (x *Index) set(account, stream string, subjects []string, exists bool) {
 	}
 	e := a.byName[stream]
 	if e == nil {
-		e = &entry{name: stream, throttle: x.NewThrottle(account, stream)}
+		e = &entry{name: stream, throttle: x.NewThrottle(account, stream), lacksLeader: lacksLeader}
 	}
 	for _, subj := range e.subjects {
 		a.bySubject.Remove(subj, "", e)
@@ -60,7 +57,7 @@ func (x *Index) set(account, stream string, subjects []string, exists bool) {
 	for _, subj := range subjects {
 		_ = a.bySubject.Insert(subj, "", e) // an invalid subject matches no message
 	}
-	if a.byName[stream] = e; !exists {
+	if a.byName[stream] = e; len(subjects) == 0 && lacksLeader == nil {
 		delete(a.byName, stream)
 	}
 	if x.accounts == nil {
@@ -96,7 +93,7 @@ func (x *Index) Find(acc *core.Account, subject []byte) string {
 		return e.name
 	}
 	// Nobody may subscribe because the consumer is unknown, so that says nothing about the leader.
-	if e := x.findByName(acc.Name(), consumerStream(subject)); e != nil && x.LacksLeader != nil && x.LacksLeader(acc.Name(), e.name) {
+	if e := x.findByName(acc.Name(), consumerStream(subject)); e != nil && e.lacksLeader() {
 		return e.name
 	}
 	return ""

@@ -119,20 +119,20 @@ func TestIndex(t *testing.T) {
 			t.Errorf("%s belongs to %q, want %q", subject, got, stream)
 		}
 	}
-	x.Set("OTHER", "THEIRS", []string{">"})
-	x.Set(acc.Name(), "A", []string{"a.>", "b"})
+	x.Set("OTHER", "THEIRS", []string{">"}, func() bool { return false })
+	x.Set(acc.Name(), "A", []string{"a.>", "b"}, func() bool { return false })
 	want("a.x", "A")
 	want("c", "")
-	x.Set(acc.Name(), "A", []string{"b", "c"})
+	x.Set(acc.Name(), "A", []string{"b", "c"}, func() bool { return false })
 	want("a.x", "")
 	want("c", "A")
 	subject := []byte("b")
 	if n := testing.AllocsPerRun(100, func() { x.Forwarded(acc, subject, chunk) }); n != 0 {
 		t.Errorf("a forwarded message allocates %v times", n)
 	}
-	x.Set(acc.Name(), "A", nil)
+	x.Remove(acc.Name(), "A")
 	want("b", "")
-	x.Set(acc.Name(), "A", []string{"b"})
+	x.Set(acc.Name(), "A", []string{"b"}, func() bool { return false })
 	x.Clear()
 	want("b", "")
 }

@@ -11,10 +11,20 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A leaf cluster with a domain of its own shares the system account with a hub that runs already. The hub's
-// servers do not count for its majority.
+// A leaf cluster shares the system account with a hub that runs already. The hub's servers do not count for
+// its majority, and each cluster has its own streams, also where both name the same domain.
 func TestLeafClusterDoesNotCountTheHub(t *testing.T) {
 	t.Parallel()
+	for _, domain := range []string{"edge", "hub"} {
+		t.Run(domain, func(t *testing.T) {
+			t.Parallel()
+			checkLeafCluster(t, domain)
+		})
+	}
+}
+
+func checkLeafCluster(t *testing.T, edgeDomain string) {
+	domains := map[string]string{"hub": "hub", "edge": edgeDomain}
 	const accounts = `
 		accounts { A { jetstream: enabled, users: [{user: a, password: a}] }, SYS { users: [{user: sys, password: sys}] } }
 		system_account: SYS`
@@ -26,9 +36,9 @@ func TestLeafClusterDoesNotCountTheHub(t *testing.T) {
 		for i, listen := range routes {
 			servers = append(servers, harness.StartEmbedded(t, fmt.Sprintf(`
 				server_name: %[1]s%d
-				jetstream { store_dir: %q, domain: %[1]s }
+				jetstream { store_dir: %q, domain: %[7]s }
 				cluster { name: %[1]s, listen: %[4]q, routes: ["nats://%s"] }
-				leafnodes { %s }`+accounts, name, i, t.TempDir(), listen, strings.Join(routes, `", "nats://`), leafnodes)))
+				leafnodes { %[6]s }`+accounts, name, i, t.TempDir(), listen, strings.Join(routes, `", "nats://`), leafnodes, domains[name])))
 		}
 		return servers
 	}
@@ -39,5 +49,13 @@ func TestLeafClusterDoesNotCountTheHub(t *testing.T) {
 		s.clients = []jetstream.JetStream{must[jetstream.JetStream](t)(jetstream.New(s.conns[0]))}
 		s.create(jetstream.StreamConfig{Name: "S", Replicas: len(servers)}, 1)
 		s.awaitKeepers(len(servers))
+		for range 20 { // the other cluster never answers
+			if n := len(s.call(s.conns[0], "STREAM.INFO.S", "").Cluster.Replicas); n != len(servers)-1 {
+				t.Fatalf("the stream has %d other replicas on %d servers", n, len(servers))
+			}
+		}
+	}
+	if warned := strings.Contains(edge[0].Log(), "give this cluster its own domain"); warned != (edgeDomain == "hub") {
+		t.Errorf("the log warns: %t", warned)
 	}
 }
