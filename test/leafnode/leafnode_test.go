@@ -3,9 +3,11 @@ package leafnode_test
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -137,7 +139,7 @@ func TestStrangers(t *testing.T) {
 		"\x00\xff":                            "-ERR 'Authorization Violation'",
 		"CONNECT {":                           "",
 		"CONNECT {\"name\":\"X\"}\r\nLS+ a b": "",
-		"CONNECT {\"name\":\"X\"}\r\nLMSG a + r 1\r\nx": "",
+		"CONNECT {\"name\":\"X\"}\r\nLMSG a ? r q 1\r\nx": "",
 	} {
 		nc, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -155,6 +157,9 @@ func TestStrangers(t *testing.T) {
 			if strings.HasPrefix(lines.Text(), "-ERR") {
 				got = lines.Text()
 			}
+		}
+		if errors.Is(lines.Err(), os.ErrDeadlineExceeded) {
+			t.Errorf("%q: the connection stays open", say)
 		}
 		if got != want {
 			t.Errorf("%q: %q, want %q", say, got, want)
