@@ -12,6 +12,7 @@ import (
 // A pull waits, with heartbeats to tell for how long, when its leader is killed. The next leader tells it
 // to ask again. [JC-48] [JC-52]
 func TestPullOutlivesAKilledLeader(t *testing.T) {
+	t.Parallel()
 	x := startTrio(t, "2m")
 	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
 	x.whole()

@@ -91,6 +91,7 @@ func (x *trio) complete(groups int) bool {
 // who keep the list of streams. The third one goes on when an operator says so. When the others
 // come back after all there is one truth, and what they had is kept.
 func TestTwoOfThreeAreGoneForGood(t *testing.T) {
+	t.Parallel()
 	x := startTrio(t, "always")
 	ctx := t.Context()
 	try := func(f func(ctx context.Context) error) bool {

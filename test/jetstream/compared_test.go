@@ -17,6 +17,7 @@ import (
 // A copy that a fault has changed is noticed when another server begins to lead, and a new one takes its
 // place. What was there is kept.
 func TestCopyThatDiffers(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	if _, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3}); err != nil {

@@ -61,6 +61,7 @@ func (s *sharedCluster) stop(i int) {
 // server that leads it ends: everything that was acknowledged is there, for its consumers too.
 // [JC-10] [JC-43] [JC-44]
 func TestStreamWithThreeCopies(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	cfg := jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, Replicas: 3, AllowDirect: true}
@@ -171,6 +172,7 @@ func TestStreamWithThreeCopies(t *testing.T) {
 // other keeps its copy as it is. When the stream gets copies again, that server has one that is
 // the same.
 func TestStreamThatTwoServersHave(t *testing.T) {
+	t.Parallel()
 	s := &sharedCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2), alone: true}
 	ctx := t.Context()
 	s.start(0)
@@ -219,6 +221,7 @@ func TestStreamThatTwoServersHave(t *testing.T) {
 
 // Whoever waits for messages is told when another server leads: it asks again. [JC-40]
 func TestPullThroughAStepDown(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
@@ -257,6 +260,7 @@ func TestPullThroughAStepDown(t *testing.T) {
 // What was delivered just before a step-down, and not acknowledged, does not come again: the next
 // leader knows of it. [JC-40]
 func TestDeliveriesBeforeAStepDown(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
@@ -305,6 +309,7 @@ func (s *sharedCluster) sequenceOf(m jetstream.Msg) uint64 {
 // A server that had begun the group of a new stream, and was killed before it could note that, goes on
 // with its copy: it neither waits to lead it nor refuses publishers.
 func TestCopyThatDoesNotKnowItsGroup(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
@@ -355,6 +360,7 @@ func (s *sharedCluster) metaOf(server int, stream string) (meta layout.PlacedMet
 // Streams that are to have one copy again keep all their messages, and take more, whichever server has
 // them.
 func TestOneCopyIsLeft(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	for n := range 3 {

@@ -147,6 +147,7 @@ func TestPublishesThroughStepDowns(t *testing.T) {
 // The server that leads a stream is stopped, at once or gently. The clients of the others notice
 // nothing. [JC-92] [JC-93]
 func TestPublishesThroughAShutdown(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(harness.Server, testing.TB){"stop": harness.Server.Stop, "lame duck": harness.Server.LameDuck} {
 		t.Run(name, func(t *testing.T) {
 			p := startPublishers(startSharing(t, 3, 0))

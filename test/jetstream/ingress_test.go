@@ -114,6 +114,7 @@ func TestFrozenStreamReleasesItsPublisher(t *testing.T) {
 // A message for a stream without a leader gets "no responders", and is counted and traced as what it
 // is, also on a server without a replica.
 func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
+	t.Parallel()
 	c := startProcesses(t, 4, "")
 	ctx, js := open(t, c.servers[0])
 	for _, name := range []string{"GONE", "ORDERS"} {

@@ -82,6 +82,7 @@ func wantLife(t *testing.T, traces *nats.Subscription, want string) {
 // Where a stream has copies, what its consumers do is told when the copies have it, with the
 // time at which it happened.
 func TestLifecycleTraceOfCopies(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0, "trace { jetstream: lifecycle }")
 	ctx, js := t.Context(), s.clients[0]
 	st := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3}))

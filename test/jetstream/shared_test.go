@@ -146,6 +146,7 @@ func (s *sharedCluster) await(what string, f func() error) {
 // Every server of a cluster has streams, and every client reaches all of them, whatever
 // server it is on. [JC-11] [JC-20] [JC-21]
 func TestSharedStreams(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	on := make(map[string]int)
@@ -247,6 +248,7 @@ func isError(err error, code int) bool {
 // They can be deleted, and are gone when it returns; the others have all that they had.
 // [JC-49]
 func TestSharedStreamsOfAServerThatIsAway(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	at := make(map[int]string) // a stream on each server
@@ -306,6 +308,7 @@ func TestSharedStreamsOfAServerThatIsAway(t *testing.T) {
 // A stream in memory ends with its server. When that is back its name is not taken for good: the
 // stream is there again, empty, or is gone if it was to keep messages for its consumers. [JC-59]
 func TestSharedStreamsInMemory(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 2, 0)
 	ctx := t.Context()
 	at := make(map[string]int)
@@ -347,6 +350,7 @@ func TestSharedStreamsInMemory(t *testing.T) {
 // A mirror on another server than its origin does not answer for it: it may lack what is there, or
 // have what was purged. [J-94]
 func TestMirrorElsewhereLeavesReadsToItsOrigin(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 2, 0)
 	ctx, js := t.Context(), s.clients[0]
 	create := func(c jetstream.StreamConfig) string {
@@ -401,6 +405,7 @@ func TestMirrorElsewhereLeavesReadsToItsOrigin(t *testing.T) {
 // Streams on different servers belong to one account: they copy each other, and share its
 // limits. [JC-60]
 func TestSharedStreamsOfOneAccount(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 2, 0)
 	ctx := t.Context()
 	servers := make(map[string]bool)
@@ -455,6 +460,7 @@ func TestSharedStreamsOfOneAccount(t *testing.T) {
 // Servers of which one has served for all begin to share their streams: nothing is lost, and
 // where two have a stream of one name, the one counts that was served.
 func TestSharingBegins(t *testing.T) {
+	t.Parallel()
 	s := &sharedCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2)}
 	ctx := t.Context()
 	// Each was alone once and has a stream S.
@@ -502,6 +508,7 @@ func TestSharingBegins(t *testing.T) {
 // Clusters that are joined by gateways have one list. A stream goes to the cluster of the client
 // that asks for it, or to the one that its placement names. [JC-20] [JC-30]
 func TestSharedStreamsOfTwoClusters(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 4, 2)
 	ctx := t.Context()
 	for i, js := range s.clients {
@@ -539,6 +546,7 @@ func TestSharedStreamsOfTwoClusters(t *testing.T) {
 
 // Calls that arrive while the servers agree on who leads the list wait for that. [JC-23]
 func TestSharedStreamsThroughAnElection(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	for i := range 3 {
 		s.servers[i].Stop(t)
@@ -555,6 +563,7 @@ func TestSharedStreamsThroughAnElection(t *testing.T) {
 
 // A stream whose server has lost it is told of, and can be deleted: then its name is free.
 func TestSharedStreamThatIsLost(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 2, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
@@ -584,6 +593,7 @@ func TestSharedStreamThatIsLost(t *testing.T) {
 // Questions that are under way while a server stops are all answered, if only with "offline", and
 // not left to time out. [JC-23]
 func TestQuestionsWhileAServerStops(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	subjects := []string{"$JS.API.INFO"}
 	for i := range 4 {
@@ -612,6 +622,7 @@ func TestQuestionsWhileAServerStops(t *testing.T) {
 // What was just created can be used at once, on every server and without retries: the answer does not
 // overtake the news of its subjects. [JC-20]
 func TestCreatedIsUsableAtOnce(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	ctx := t.Context()
 	for i := range 60 {
@@ -635,6 +646,7 @@ func TestCreatedIsUsableAtOnce(t *testing.T) {
 // A stream that is deleted and made again at once is placed anew: it avoids a server that has become
 // the busiest one meanwhile.
 func TestStreamMadeAgainIsPlacedAnew(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0, "server_tags: [$server_name]")
 	js := s.clients[0]
 	create := func(name string, place *jetstream.Placement) (server string) {
@@ -655,6 +667,7 @@ func TestStreamMadeAgainIsPlacedAnew(t *testing.T) {
 // A delete is answered by the server that carries it out. The leader of the list, which may get to the
 // call when the stream is gone, does not say "not found" instead. [JC-21]
 func TestDeleteIsAnsweredOnce(t *testing.T) {
+	t.Parallel()
 	s := startSharing(t, 3, 0)
 	leader := indexOf(s.describeList(0).Leader)
 	nc := s.conns[(leader+1)%3]

@@ -184,6 +184,7 @@ func TestCalloutBelievesOnlyItsService(t *testing.T) {
 // Leafnodes are judged by the service too, and go when what it gave them runs out.
 //
 func TestCalloutJudgesLeafnodes(t *testing.T) {
+	t.Parallel()
 	s := &service{issuer: newKey(t, nkeys.CreateAccount)}
 	s.judge = func(r *jwt.AuthorizationRequestClaims) (*jwt.UserClaims, string) {
 		u, problem := byPassword(r)

@@ -44,6 +44,7 @@ func ends(t *testing.T, w *harness.Wire, why string) {
 // A leafnode is a user like others: it goes when its token, its signing key or
 // its account does. [A-22] [L-5]
 func TestClaimsReachLeafnodes(t *testing.T) {
+	t.Parallel()
 	r := newRealm(t)
 	signer := newKey(t, nkeys.CreateAccount)
 	app := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.SigningKeys.Add(signer.public) })

@@ -15,6 +15,7 @@ import (
 // An account has tiers for two and three copies, and none for one. Each holds for its own streams: for
 // what they store, in account info, and when a stream comes from the other one. [JC-65]
 func TestTiersOfStreamsWithCopies(t *testing.T) {
+	t.Parallel()
 	r := newRealm(t)
 	claims := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.Limits.JetStreamLimits = jwt.JetStreamLimits{}
