@@ -2,12 +2,15 @@ package main
 
 import (
 	"bufio"
+	"debug/buildinfo"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -25,6 +28,23 @@ func readSlack(t *testing.T, pid int) string {
 	return strings.TrimSpace(string(text))
 }
 
+// staticBinary returns a midge that is built without cgo: the one of make test, or a new one.
+func staticBinary(t *testing.T) string {
+	t.Helper()
+	binary := os.Getenv("MIDGE_TEST_BIN")
+	if info, err := buildinfo.ReadFile(binary); err == nil && strings.HasSuffix(info.Path, "/cmd/midge") &&
+		slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "0"}) {
+		return binary
+	}
+	binary = filepath.Join(t.TempDir(), "midge")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", binary)
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return binary
+}
+
 // The binary of make build widens its timer slack if it has streams, and only then. The test
 // binary cannot show that: the race detector links it with cgo.
 func TestStreamsWidenTheTimerSlack(t *testing.T) {
@@ -32,12 +52,7 @@ func TestStreamsWidenTheTimerSlack(t *testing.T) {
 	if slack := readSlack(t, os.Getpid()); slack != usual {
 		t.Skipf("SKIPPED: the tests run with a timer slack of %s ns, which a server keeps", slack)
 	}
-	binary := filepath.Join(t.TempDir(), "midge")
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", binary)
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	binary := staticBinary(t)
 	for streams, want := range map[string]string{"-js=true": wide, "-js=false": usual} {
 		server := exec.CommandContext(t.Context(), binary, streams, "-sd", t.TempDir(), "-a", "127.0.0.1", "-p", "-1", "--ready-json")
 		out, err := server.StdoutPipe()
