@@ -2,7 +2,6 @@ package natsstore
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,15 +12,13 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/test/samples"
 )
-
-// sampleDir has stores that real servers wrote, and what those servers say is in them.
-const sampleDir = "../../../shared/refstore"
 
 // expected is a sample's expect.json.
 type expected struct {
-	Kind, Key string
-	Accounts  map[string][]expectedStream
+	Key      string
+	Accounts map[string][]expectedStream
 }
 
 type expectedStream struct {
@@ -50,25 +47,13 @@ type position struct {
 	Stream   uint64 `json:"stream_seq"`
 }
 
-// eachSample calls fn for the samples of a kind, with their folder.
-func eachSample(t *testing.T, kind string, fn func(t *testing.T, dir string, want *expected)) {
-	files, err := filepath.Glob(filepath.Join(sampleDir, "*", "expect.json"))
-	if err != nil || len(files) == 0 {
-		t.Skipf("there are no samples in %s", sampleDir)
-	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+// eachStore runs a subtest for each store that a single real server wrote.
+func eachStore(t *testing.T, test func(t *testing.T, sample samples.Sample, want *expected)) {
+	samples.Each(t, func(t *testing.T, sample samples.Sample) {
 		var want expected
-		if err := json.Unmarshal(text, &want); err != nil {
-			t.Fatal(err)
-		}
-		if want.Kind == kind {
-			t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) { fn(t, filepath.Dir(file), &want) })
-		}
-	}
+		sample.Expected(t, &want)
+		test(t, sample, &want)
+	}, samples.Store)
 }
 
 // message is one that was read.
@@ -130,8 +115,8 @@ func compareStream(t *testing.T, want *expectedStream, all map[uint64]message, l
 
 // Every sample gives what its server says is in it.
 func TestSamples(t *testing.T) {
-	eachSample(t, "store", func(t *testing.T, dir string, want *expected) {
-		root := os.DirFS(filepath.Join(dir, "jetstream"))
+	eachStore(t, func(t *testing.T, sample samples.Sample, want *expected) {
+		root := os.DirFS(filepath.Join(sample.Dir, "jetstream"))
 		for account, streams := range want.Accounts {
 			for i := range streams {
 				w := &streams[i]
@@ -140,11 +125,11 @@ func TestSamples(t *testing.T) {
 					t.Errorf("%s: %v", w.Name, err)
 					continue
 				}
-				if s.ConfigErr != nil && !strings.Contains(dir, "lostkey") {
+				if s.ConfigErr != nil && !strings.Contains(sample.Name, "lostkey") {
 					t.Errorf("%s: %v", w.Name, s.ConfigErr)
 				}
 				all, last := readAll(t, s)
-				compareStream(t, w, all, last, strings.Contains(dir, "killed") || strings.Contains(dir, "torn"))
+				compareStream(t, w, all, last, strings.Contains(sample.Name, "killed") || strings.Contains(sample.Name, "torn"))
 				for _, n := range s.Notes {
 					t.Logf("%s: %s", w.Name, n)
 				}
@@ -183,8 +168,8 @@ func compareConsumers(t *testing.T, want *expectedStream, s *Stream) {
 
 // The list of streams is that of the server.
 func TestListFindsStreamsOfEachAccount(t *testing.T) {
-	eachSample(t, "store", func(t *testing.T, dir string, want *expected) {
-		list, err := List(os.DirFS(filepath.Join(dir, "jetstream")))
+	eachStore(t, func(t *testing.T, sample samples.Sample, want *expected) {
+		list, err := List(os.DirFS(filepath.Join(sample.Dir, "jetstream")))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/test/samples"
 )
 
 // referenceFiles are what a nats-server leaves in its store_dir: the account's
@@ -43,20 +44,15 @@ func TestReferenceFolderStays(t *testing.T) {
 
 // The same with what real servers of several releases have written.
 func TestReferenceSamplesStay(t *testing.T) {
-	samples, err := filepath.Glob("../../../shared/refstore/*/jetstream")
-	check(t, err)
-	cluster, err := filepath.Glob("../../../shared/refstore/*/n[0-9]/jetstream")
-	check(t, err)
-	if samples = append(samples, cluster...); len(samples) == 0 {
-		t.Skip("there are no samples of nats-server's stores here")
-	}
-	for _, sample := range samples {
-		t.Run(filepath.Base(filepath.Dir(sample)), func(t *testing.T) {
-			dir := t.TempDir()
-			check(t, os.CopyFS(filepath.Join(dir, "jetstream"), os.DirFS(sample)))
-			leavesAlone(t, dir)
-		})
-	}
+	samples.Each(t, func(t *testing.T, s samples.Sample) {
+		if s.Kind == samples.Store {
+			leavesAlone(t, s.Dir)
+			return
+		}
+		for _, server := range []string{"n1", "n2", "n3"} {
+			t.Run(server, func(t *testing.T) { leavesAlone(t, filepath.Join(s.Dir, server)) })
+		}
+	}, samples.Store, samples.Cluster)
 }
 
 // leavesAlone runs a server on a folder twice, with streams of its own, and

@@ -15,13 +15,14 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/test/samples"
 )
 
 // sample is a store or a backup of a real server, with what that server says is in it.
 type sample struct {
-	dir               string
-	Kind, Key, Cipher string
-	Accounts          map[string][]sampleStream
+	samples.Sample `json:"-"`
+	Key, Cipher    string
+	Accounts       map[string][]sampleStream
 }
 
 type sampleStream struct {
@@ -51,21 +52,14 @@ type samplePosition struct {
 	Stream   uint64 `json:"stream_seq"`
 }
 
-// eachSample calls fn for the samples of a kind.
-func eachSample(t *testing.T, kind string, fn func(t *testing.T, s *sample)) {
+// eachSample runs a subtest for each sample of a kind.
+func eachSample(t *testing.T, kind samples.Kind, test func(t *testing.T, s *sample)) {
 	t.Helper()
-	files, err := filepath.Glob("../../../shared/refstore/*/expect.json")
-	check(t, err)
-	if len(files) == 0 {
-		t.Skip("there are no samples of nats-server's stores here")
-	}
-	for _, file := range files {
-		s := &sample{dir: filepath.Dir(file)}
-		check(t, json.Unmarshal(must[[]byte](t)(os.ReadFile(file)), s))
-		if s.Kind == kind {
-			t.Run(filepath.Base(s.dir), func(t *testing.T) { fn(t, s) })
-		}
-	}
+	samples.Each(t, func(t *testing.T, unpacked samples.Sample) {
+		s := &sample{Sample: unpacked}
+		unpacked.Expected(t, s)
+		test(t, s)
+	}, kind)
 }
 
 // config returns that of a server in the place of the sample's.
@@ -133,14 +127,14 @@ func messageOf(t *testing.T, nc *nats.Conn, stream string, seq uint64, long bool
 // and when the command has taken it over before. The originals stay. Where a server has
 // ruined the configuration of its streams, the operator names another.
 func TestSamplesAreTakenOver(t *testing.T) {
-	eachSample(t, "store", func(t *testing.T, s *sample) {
-		lost := strings.Contains(s.dir, "lostkey")
+	eachSample(t, samples.Store, func(t *testing.T, s *sample) {
+		lost := strings.Contains(s.Name, "lostkey")
 		for _, command := range []bool{false, true} {
 			if lost && !command {
 				continue
 			}
 			dir := t.TempDir()
-			check(t, os.CopyFS(filepath.Join(dir, "jetstream"), os.DirFS(filepath.Join(s.dir, "jetstream"))))
+			check(t, os.CopyFS(filepath.Join(dir, "jetstream"), os.DirFS(filepath.Join(s.Dir, "jetstream"))))
 			before := checksums(t, dir)
 			if command {
 				s.takeOver(t, dir, lost)
@@ -180,11 +174,11 @@ func (s *sample) takeOver(t *testing.T, dir string, lost bool) {
 
 // Backups of all releases are restored, in both of their formats.
 func TestSamplesAreRestored(t *testing.T) {
-	eachSample(t, "backup", func(t *testing.T, s *sample) {
+	eachSample(t, samples.Backup, func(t *testing.T, s *sample) {
 		srv := harness.StartBinary(t, withStreams(t))
 		nc := harness.Connect(t, srv)
 		for _, stream := range s.Accounts["$G"] {
-			dir := filepath.Join(s.dir, "backup", stream.Name)
+			dir := filepath.Join(s.Dir, "backup", stream.Name)
 			var about archived
 			check(t, json.Unmarshal(must[[]byte](t)(os.ReadFile(filepath.Join(dir, "backup.json"))), &about))
 			archive := must[[]byte](t)(os.ReadFile(filepath.Join(dir, "stream.tar.s2")))
