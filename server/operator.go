@@ -212,8 +212,11 @@ const accountLoaders = 16
 // useAccount loads an account that has streams here: its clients may be connected to
 // other servers.
 func (s *Server) useAccount(id string) {
-	if err := s.operators.manager.UseAccount(id); err != nil {
-		s.log.Warnf("JetStream account [%s]: %v", id, err)
+	err := s.operators.manager.UseAccountQuietly(id)
+	if err == nil {
+		s.unloaded.Delete(id)
+	} else if _, told := s.unloaded.LoadOrStore(id, true); !told { // the reconciler keeps trying
+		s.log.Warnf("JetStream account [%s]: %v: its streams are offline until its JWT is pushed; if it was deleted, \"nats server account purge %[1]s\" removes them", id, err)
 	}
 }
 

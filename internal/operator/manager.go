@@ -96,9 +96,22 @@ func (m *Manager) UseAccount(id string) error {
 	return err
 }
 
+// UseAccountQuietly is UseAccount for a caller that repeats it, and logs the error itself.
+func (m *Manager) UseAccountQuietly(id string) error {
+	_, err := m.loadAccountWith(id, func(string, ...any) {})
+	return err
+}
+
 // loadAccount returns an account in use. If its claims have expired it is fetched again, since
 // its source may have new ones that nobody has pushed.
 func (m *Manager) loadAccount(id string) (*account, error) {
+	return m.loadAccountWith(id, m.warnf)
+}
+
+func (m *Manager) warnf(format string, v ...any) { m.Broker.Log().Warnf(format, v...) }
+
+// loadAccountWith is loadAccount with the function that logs a failed or slow fetch.
+func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)) (*account, error) {
 	before := m.inUse(id)
 	if before != nil && !before.expired(time.Now()) {
 		return before, nil
@@ -108,7 +121,7 @@ func (m *Manager) loadAccount(id string) (*account, error) {
 	}
 	ctx, cancel := context.WithTimeout(m.context, m.Timeout)
 	defer cancel()
-	token, claims, err := m.fetchToken(ctx, id)
+	token, claims, err := m.fetchToken(ctx, id, warnf)
 	switch {
 	case err != nil && before == nil:
 		return nil, err
@@ -155,7 +168,7 @@ func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) m
 				continue
 			}
 			asked[im.Account] = true
-			token, claims, err := m.fetchToken(ctx, im.Account)
+			token, claims, err := m.fetchToken(ctx, im.Account, m.warnf)
 			if err != nil {
 				continue // logged when the import is compiled
 			}
@@ -167,7 +180,7 @@ func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) m
 }
 
 // fetchToken fetches a token and checks it. There is one fetch per account at a time.
-func (m *Manager) fetchToken(ctx context.Context, id string) (string, *jwt.AccountClaims, error) {
+func (m *Manager) fetchToken(ctx context.Context, id string, warnf func(format string, v ...any)) (string, *jwt.AccountClaims, error) {
 	if !nkeys.IsValidPublicAccountKey(id) {
 		return "", nil, fmt.Errorf("%q is not an account public key", id)
 	}
@@ -175,15 +188,15 @@ func (m *Manager) fetchToken(ctx context.Context, id string) (string, *jwt.Accou
 		start := time.Now()
 		token, err := m.findToken(ctx, id)
 		if took := time.Since(start); took > slowFetch {
-			m.Broker.Log().Warnf("Account [%s] fetch took %v", id, took)
+			warnf("Account [%s] fetch took %v", id, took)
 		}
 		if err != nil {
-			m.Broker.Log().Warnf("Account fetch failed: %v", err)
+			warnf("Account fetch failed: %v", err)
 			return nil, err
 		}
 		c, err := m.Trust.parseAccount(id, token)
 		if err != nil {
-			m.Broker.Log().Warnf("Account [%s] refused: %v", id, err)
+			warnf("Account [%s] refused: %v", id, err)
 			return nil, err
 		}
 		return parsed{token, c}, nil
