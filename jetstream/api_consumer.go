@@ -87,6 +87,9 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	if q.Action == api.UpdateOnly {
 		return nil, api.ErrConsumerDoesNotExist
 	}
+	if r := t.engine.reserve; s.Dir != "" && r.IsFull() && !r.Takes(newConsumerBytes) {
+		return nil, api.ErrInsufficientResources
+	}
 	if err := t.admitConsumer(s, q.Name, cfg); err != nil {
 		return nil, err
 	}

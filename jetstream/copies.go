@@ -127,6 +127,8 @@ func (t *tenant) openMember(s *stream.Stream, group string) (*member.Member, err
 		CanCompare: func() bool { return sh.site.State().CanCompare() },
 		Led:        func() { t.publishElected(s, m) },
 		Ended:      func() { sh.reconciler.Add(k) },
+		HasSpace:   t.engine.reserve.Takes,
+		IsFull:     func(server string) bool { return sh.site.State().IsDiskFull(server) },
 	})
 	if err != nil {
 		return nil, errors.Join(err, t.closeUnstarted(s))
@@ -204,6 +206,9 @@ func (t *tenant) shrinkToOne(m *member.Member, l *meta.Listing) error {
 		return err
 	}
 	entry, sh, s := *l.Stream, t.engine.shared.Load(), m.Stream
+	if m.HasAllAcknowledged() && entry.Group != "" {
+		entry.NoteDissolved()
+	}
 	entry.Group, entry.Identity, entry.Holder = "", 0, ""
 	if err := sh.list.Enlist(t.name, &entry, l.Settings, false); err != nil {
 		return err
@@ -225,6 +230,9 @@ func (t *tenant) shrinkToOne(m *member.Member, l *meta.Listing) error {
 // openCopy creates a new copy of a stream, for its group to add or, if belongs is set, to replace
 // the copy that the group had here. change is held.
 func (t *tenant) openCopy(l *meta.Listing, belongs bool) error {
+	if r := t.engine.reserve; r.IsFull() && !r.Takes(newReplicaBytes) {
+		return errDiskFull
+	}
 	dir, err := t.findFolder(l.Settings.Name)
 	if err != nil {
 		return err
@@ -272,9 +280,9 @@ func (t *tenant) recoverMember(s *stream.Stream, l *meta.Listing) error {
 		return errAlone
 	case l == nil || l.YieldsTo(s.Created):
 		return errNotListed
-	case l.Deletes(identity(s)):
+	case l.Deletes(identity(s)) || l.ID == identity(s) && l.Drops(s.Group, t.engine.opts.ServerName): // meanwhile
 		t.engine.forgetGroup(s.Group)
-		return t.discardStream(s) // it was deleted meanwhile
+		return t.discardStream(s)
 	case l.ID != identity(s):
 		return errTaken
 	case s.Group != "" && s.Group != l.Group:
@@ -345,6 +353,7 @@ func (t *tenant) reopenLater(s *stream.Stream, why error) {
 // whatever may have to wait.
 func (sh *sharing) maintainCopy(m *member.Member) {
 	m.Maintain()
+	sh.avoidFullDisks(m)
 	k := meta.Key{Account: m.Stream.Env.Account.Name(), Stream: m.Stream.Name}
 	if m.ShouldReportLost() {
 		if t := sh.engine.tenant(k.Account); t != nil {

@@ -92,12 +92,12 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 		broker: b, system: system, opts: opts, log: b.Log(), calls: callqueue.New[*request](opts.MaxCalls),
 		reads:   callqueue.New[*direct.Get](readQueue),
 		tenants: make(map[string]*tenant), stop: make(chan struct{}),
-		reserve: reserve.New(opts.FS, opts.Dir, opts.ReserveBytes, b.Log()),
 		takeover: takeover.NewStartup(b, takeover.Options{
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.Originals, Free: opts.Free, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
-	e.opts.FS, e.files.FS = &e.files, opts.FS
+	e.reserve = e.newReserve()
+	e.opts.FS, e.files.FS = &e.files, e.reserve.FS()
 	e.standby = e.newStandby()
 	return e
 }
@@ -147,16 +147,18 @@ func (e *Engine) Start() error {
 		}
 		return fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err)
 	}
+	missing := e.reserve.IsMissing()
+	if !missing {
+		e.reserve.Hold() // first, since the disk may be full
+	}
 	if err := layout.SyncAfterKill(e.opts.FS, e.opts.Dir); err != nil {
 		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
 	}
 	if err := e.startSharing(); err != nil {
 		return errors.Join(fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err), unlock())
 	}
-	if e.reserve.IsMissing() {
+	if missing {
 		e.workers.Go("jetstream reserve", e.reserve.Hold) // clients need not wait until it is written
-	} else {
-		e.reserve.Hold()
 	}
 	e.mu.Lock()
 	e.unlock, e.started = unlock, true
@@ -183,6 +185,7 @@ func (e *Engine) Start() error {
 	if e.shared.Load() != nil {
 		sh := e.shared.Load()
 		sh.startUpkeep()
+		sh.copies.Urgent = func() bool { return sh.site.State().HasFullDisk() }
 		e.broker.Go("jetstream copies", func() { sh.copies.SaveAll(sh.stop) })
 		e.broker.Go("jetstream regroup", func() { sh.regroup.Run(sh.stop) })
 	}
@@ -265,6 +268,13 @@ func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers
 	return nil
 }
 
+// Enabled returns the accounts that have JetStream, in no order.
+func (e *Engine) Enabled() []string {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return slices.Collect(maps.Keys(e.tenants))
+}
+
 // EnableAll enables the accounts of the engine that this one replaces.
 func (e *Engine) EnableAll(old *Engine) {
 	for _, t := range old.tenantList() {
@@ -312,7 +322,7 @@ func (e *Engine) isFull(s api.Storage, size int64) bool {
 	if s == api.MemoryStorage {
 		return e.opts.MaxMemory > 0 && e.memory.Load()+size > e.opts.MaxMemory
 	}
-	return e.opts.MaxStore > 0 && e.disk.Load()+size > e.opts.MaxStore || e.reserve.IsGone()
+	return e.opts.MaxStore > 0 && e.disk.Load()+size > e.opts.MaxStore || e.reserve.IsFull()
 }
 
 // dir returns where the accounts' folders are.

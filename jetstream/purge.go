@@ -17,8 +17,10 @@ func purgeAccount(r *request, a *api.AccountPurgeResponse) (err *api.Error) {
 		deleted, err = sh.list.DeleteAll(name)
 	} else if n, failed := r.engine.purgeHere(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
+	} else if remains, failed := r.engine.purgeRemains(name); failed != nil {
+		err = api.ErrStreamDelete.With(failed)
 	} else {
-		deleted = n
+		deleted = n + remains
 	}
 	if err == nil && deleted == 0 && r.engine.findAccount(name) == nil {
 		err = api.ErrNoAccount

@@ -30,6 +30,7 @@ type pass struct {
 	loaded  bool                       // loading the account was tried
 	current bool                       // isMetaCurrent, before that
 	stored  map[string][]layout.Stored // by stream; nil until it is needed
+	asides  *[]layout.Aside            // likewise
 }
 
 // reconcileStreams implements reconcile.Loop's Reconcile. It may wait for the account's resolver and
@@ -102,7 +103,7 @@ func (sh *sharing) isMetaCurrent() bool {
 // observe returns what this server has of a stream.
 func (p *pass) observe(k meta.Key, want *meta.Listing) *reconcile.Local {
 	t := p.tenant
-	have := &reconcile.Local{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), Account: t != nil}
+	have := &reconcile.Local{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), Account: t != nil, Remains: p.hasRemains(k, want)}
 	if t == nil {
 		if files := p.findDeleted(k, want); files != nil {
 			have.ID = files.ID
@@ -139,7 +140,7 @@ func (p *pass) observe(k meta.Key, want *meta.Listing) *reconcile.Local {
 
 // findDeleted returns the directory of a stream that was deleted, nil if the account has none.
 func (p *pass) findDeleted(k meta.Key, want *meta.Listing) *layout.Stored {
-	if want == nil || want.Settings != nil && want.Replaces == "" {
+	if want == nil || want.Settings != nil && want.Replaces == "" && len(want.Deletions) == 0 {
 		return nil
 	}
 	if p.stored == nil {
@@ -170,7 +171,10 @@ func (p *pass) take(action reconcile.Action, k meta.Key, want *meta.Listing) err
 		_, err := p.engine.discardStored(p.account, files)
 		p.stored[k.Stream] = slices.DeleteFunc(p.stored[k.Stream], func(s layout.Stored) bool { return s.Dir == files.Dir })
 		return err
+	case reconcile.DeleteRemains:
+		return p.deleteRemains(k, want)
 	default:
+		p.asides = nil // the step may add one
 		return p.tenant.take(action, k, want)
 	}
 }
@@ -181,6 +185,8 @@ func (t *tenant) take(action reconcile.Action, k meta.Key, want *meta.Listing) e
 	switch m := t.member(s); action {
 	case reconcile.Delete:
 		return t.removeStream(s)
+	case reconcile.Drop:
+		return t.dropReplica(s)
 	case reconcile.Create:
 		return t.openCopy(want, false)
 	case reconcile.Recreate:

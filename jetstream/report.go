@@ -160,7 +160,7 @@ func (t *tenant) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDet
 
 // Health returns the problems of one account, stream or consumer, or of all. [J-57] [J-66]
 func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
-	return append(e.findProblems(account, stream, consumer), e.reconcileProblems(account, stream)...)
+	return slices.Concat(e.spaceProblems(), e.findProblems(account, stream, consumer), e.reconcileProblems(account, stream))
 }
 
 // findProblems is Health for what is open or offline on this server.

@@ -118,7 +118,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 		vfs.ErrNoSpace: "the disk is full", syscall.EDQUOT: "the disk is full", syscall.EMFILE: "too many open files", syscall.ENOMEM: "cannot allocate memory",
 	} {
 		log := new(logtest.Log)
-		r := reserve.New(vfs.NewMem(), "/data", 0, log)
+		r := reserve.New(reserve.Options{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
 			r.Refuse(fmt.Errorf("%w: %w", store.ErrFull, cause))
 			r.Update()

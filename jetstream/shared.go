@@ -84,7 +84,7 @@ func (e *Engine) startSharing() error {
 	var err error
 	sh.site, err = cluster.Open(cluster.Options{
 		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: sh.describePlace,
-		Store:    file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey},
+		Store:    file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.IsFull},
 		Unsynced: !e.opts.SyncAlways,
 		Send:     sh.peers.SendGroups,
 		Tell:     func(m []byte) { sh.peers.Send(peers.All, m) },
@@ -137,7 +137,7 @@ func (sh *sharing) leaveServers() {
 func (sh *sharing) describePlace() cluster.Place {
 	e := sh.engine
 	st := e.stats()
-	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: e.opts.Tags, UniqueTag: e.opts.UniqueTag, Draining: sh.draining.Load()}
+	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: e.opts.Tags, UniqueTag: e.opts.UniqueTag, Draining: sh.draining.Load(), DiskFull: e.reserve.IsFull()}
 	p.Memory = e.opts.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
 	p.File = e.opts.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, t := range e.tenantList() {

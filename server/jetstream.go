@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // reserveBytes of the disk are kept back, so that messages can still be removed when it is full.
@@ -38,9 +39,9 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		ReserveBytes: reserveBytes, Claimed: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[fullAcks],
 		MaxCalls: int(opts.JetStreamRequestQueueLimit), MaxQuestions: int(opts.JetStreamInfoQueueLimit),
 		MaxBufferedMsgs: opts.StreamMaxBufferedMsgs, MaxBufferedBytes: int(opts.StreamMaxBufferedSize),
-		Free:    func(dir string) int64 { return diskBytes(nearestExisting(dir)) },
 		Restart: func() { s.broker.Go("restart JetStream", s.restartStreams) },
 	}
+	o.FS, o.Free = findDisk(o.Dir)
 	if linked(opts) && sharesStreams(opts) {
 		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.leafCluster(opts), opts.Tags, opts.JetStreamUniqueTag
 		o.CountServers = func() int { return s.countStreamServers(s.getOpts()) }
@@ -65,6 +66,12 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		o.PreviousKey = []byte(opts.JetStreamOldKey)
 	}
 	return jetstream.New(s.broker, s.broker.Account(opts.SystemAccount), o)
+}
+
+// findDisk returns the file system of a store directory, and a function that returns its free bytes. Tests
+// replace it.
+var findDisk = func(string) (vfs.FS, func(dir string) int64) {
+	return vfs.OS{}, func(dir string) int64 { return diskBytes(nearestExisting(dir)) }
 }
 
 // fullAcks is the feature flag for acknowledgements of the second form. [J-110]
@@ -130,6 +137,11 @@ func (s *Server) enableJetStream(opts *Options) error {
 	names := []string{core.GlobalAccount}
 	for _, a := range opts.Accounts {
 		names = append(names, a.Name)
+	}
+	for _, name := range e.Enabled() {
+		if !slices.Contains(names, name) && s.jetStreamLimits(opts, name) == nil { // a reload has removed it
+			e.Disable(name)
+		}
 	}
 	for _, name := range names {
 		l := s.jetStreamLimits(opts, name)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/group"
@@ -64,7 +65,8 @@ type driver struct {
 	clock   *time.Ticker
 	stop    chan struct{}
 	workers group.Group
-	failing bool // the last maintainJournal failed; owned by its goroutine
+	stalled atomic.Pointer[time.Time] // since when the journal waits for space, nil if it does not
+	failing bool                      // the last maintainJournal failed; owned by its goroutine
 
 	busy sync.Mutex // held by the goroutine that runs the groups; guards all below
 
@@ -307,10 +309,13 @@ func (d *driver) writeBatches() {
 // writeBatch writes a batch. On a full disk the groups wait here until there is room.
 func (d *driver) writeBatch(b *quorum.Batch) error {
 	err := b.Write()
-	for logged := false; errors.Is(err, store.ErrFull); err = b.Write() {
-		if !logged {
-			d.opt.logf("JetStream cluster: this server's copies wait for room on the disk: %v", err)
-			logged = true
+	if errors.Is(err, store.ErrFull) {
+		err = b.Write() // the store now asks for no more space than it needs
+	}
+	defer d.stalled.Store(nil)
+	for ; errors.Is(err, store.ErrFull); err = b.Write() {
+		if d.stalled.CompareAndSwap(nil, new(time.Now())) {
+			d.opt.logf("JetStream cluster: this server's replicas wait until you free space on its disk, or restart it: %v", err)
 		}
 		select {
 		case <-time.After(fullPause):

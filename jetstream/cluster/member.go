@@ -51,6 +51,8 @@ type Place struct {
 	Waiting int `json:"waiting,omitempty"`
 	// Full is set if it has more groups than max_ha_assets allows.
 	Full bool `json:"full,omitempty"`
+	// DiskFull is set while it refuses messages for lack of disk space.
+	DiskFull bool `json:"disk_full,omitempty"`
 	// Draining is set in lame duck mode: it is given no copies, and nothing to lead.
 	Draining bool `json:"draining,omitempty"`
 	// Obstacles are some of the reasons why it lacks replicas that are assigned to it.

@@ -115,7 +115,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 
 // toServer returns a server as meta.Place sees it.
 func (p *Place) toServer(server string) meta.Server {
-	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining, Full: p.Full}
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining, Full: p.Full, DiskFull: p.DiskFull}
 }
 
 // countLedLocked returns how many replicated streams a server leads, or is about to lead.

@@ -25,7 +25,10 @@ func (f ReadersFile) Load() ([]byte, error) {
 	return m.Data, err
 }
 
-// Save replaces it.
+// Save replaces it, or removes it if text is empty.
 func (f ReadersFile) Save(text []byte) error {
+	if len(text) == 0 {
+		return metafile.Remove(f.FS, f.Dir, path.Base(f.Folder()))
+	}
 	return metafile.Write(f.FS, f.Dir, path.Base(f.Folder()), text)
 }

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"path"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -37,6 +40,35 @@ func ReadStored(fs vfs.FS, dir, account string) (s Stored, ok bool) {
 		return s, false
 	}
 	return Stored{Name: m.Name, Dir: dir, ID: Identity(account, m.Name, m.Created), Group: m.Group}, true
+}
+
+// Aside is a directory that was quarantined. Its Name and ID are "" if its configuration cannot be read.
+type Aside struct {
+	Stored
+	Since time.Time
+}
+
+// ListAsides returns the directories of an account that SetAside has made, and that still have their names.
+func ListAsides(fs vfs.FS, root, account string) (list []Aside) {
+	accounts, _ := fs.List(root) // there may be none
+	dir := path.Join(root, AccountFolder(accounts, account))
+	names, _ := fs.List(dir)
+	for _, name := range names {
+		_, stamp, found := strings.Cut(name, asideMark)
+		if !found {
+			continue
+		}
+		nanos, err := strconv.ParseInt(stamp, 36, 64)
+		a := Aside{Stored{Dir: path.Join(dir, name)}, time.Unix(0, nanos)}
+		if err != nil || Look(fs, a.Dir) != HoldsStream {
+			continue
+		}
+		if m, _, err := ReadPlaced(fs, a.Dir); err == nil {
+			a.Name, a.ID = m.Name, Identity(account, m.Name, m.Created)
+		}
+		list = append(list, a)
+	}
+	return list
 }
 
 // Discard removes the files of a stream whose store is closed. A crash leaves either the whole stream

@@ -51,14 +51,17 @@ func (m *Member) HandOver(server string) error {
 }
 
 // Resign implements quorum.Resigner.
-func (m *Member) Resign() {
+func (m *Member) Resign() { m.ResignTo("") }
+
+// ResignTo is HandOver without waiting. It does nothing while an earlier call is at work.
+func (m *Member) ResignTo(server string) {
 	if m.resigning.Swap(true) {
 		return
 	}
 	m.givers.Add(1)
 	m.Stream.Env.Broker.Go("stream hands over", func() {
 		defer m.resigning.Store(false)
-		m.giveLead("", make(chan error, 1))
+		m.giveLead(server, make(chan error, 1))
 	})
 }
 

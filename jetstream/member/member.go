@@ -29,7 +29,7 @@ type Groups interface {
 	Notify(l quorum.Listener)
 }
 
-// Options are what a member needs. All are required.
+// Options are what a member needs. All but HasSpace and IsFull are required.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
@@ -43,6 +43,10 @@ type Options struct {
 	// Ended is called when this server does not belong to the group any more. It must not wait for
 	// anything.
 	Ended func()
+	// HasSpace reports whether this server's disk takes messages of some bytes, and IsFull whether another
+	// server's is known to be full.
+	HasSpace func(size int) bool
+	IsFull   func(server string) bool
 }
 
 // Member is a copy of a stream as a machine of its group. The methods of quorum.Machine are called
@@ -81,11 +85,13 @@ type Member struct {
 	wrong   atomic.Bool
 
 	// Owned by the goroutine of the groups.
-	group   *quorum.Group      // nil until there is one
-	term    uint64             // in which this copy leads, 0 if it follows
-	wanted  []string           // servers that shall have a copy
-	err     error              // why it cannot go on
-	answers map[string]*answer // by question
+	group    *quorum.Group      // nil until there is one
+	term     uint64             // in which this copy leads, 0 if it follows
+	wanted   []string           // servers that shall have a copy
+	err      error              // why it cannot go on
+	answers  map[string]*answer // by question
+	stall    stall
+	survived bool // GoOnAlone was the first rescue of the group
 
 	lead uint64 // the term that the stream knows of; owned by its goroutine
 
@@ -389,6 +395,7 @@ func (m *Member) Maintain() {
 	m.settleDifference()
 	m.answerDirect()
 	m.remindOfPulls()
+	m.askIfRemoved()
 }
 
 // answerDirect lets a copy that is current start answering direct gets.
@@ -508,7 +515,7 @@ var errGone = errors.New("the state of the stream as of that change is not there
 func (m *Member) Install(index uint64, part []byte, first bool) ([]byte, error) {
 	m.answering.Store(false)
 	m.noteUnsaved(len(part))
-	return m.askStream("install", index, part, func() ([]byte, error) { return m.copy.Install(index, part, first) })
+	return m.askStream("install", index, part, func() ([]byte, error) { return m.installPart(index, part, first) })
 }
 
 var requestSeed = maphash.MakeSeed()

@@ -13,6 +13,10 @@ import (
 
 // Registry holds this server's copies of replicated streams. Any goroutine may use it.
 type Registry struct {
+	// Urgent reports whether logs have to be cut soon, because a disk is full. It may be nil, and is set
+	// before SaveAll.
+	Urgent func() bool
+
 	// unsaved is about the sum of Member.unsaved, which takes too long to add up four times a second.
 	// SaveAll corrects it.
 	unsaved atomic.Int64

@@ -17,22 +17,26 @@ const (
 	saveBytes = 64 << 20
 	// saveShare limits early saves to 1/saveShare of the time.
 	saveShare = 4
+	// urgentInterval is how often replicas are saved while a disk is full.
+	urgentInterval = 2 * time.Second
 	// saveLook is how often SaveAll checks whether a save is due.
 	saveLook = time.Second / 4
 )
 
 // SaveAll saves all copies whenever it is time, until stop is closed.
 func (r *Registry) SaveAll(stop <-chan struct{}) {
-	regular, earliest := time.Now().Add(saveInterval), time.Time{}
+	regular, earliest, last := time.Now().Add(saveInterval), time.Time{}, time.Time{}
 	group.Every(saveLook, stop, func() {
 		r.saving.Lock()
 		defer r.saving.Unlock()
 		r.expungeIfDue()
 		began := time.Now()
 		due := began.After(regular)
-		if !due && (began.Before(earliest) || r.unsaved.Load() < saveBytes) {
+		urgent := r.Urgent != nil && began.Sub(last) > urgentInterval && r.Urgent()
+		if !due && (began.Before(earliest) || r.unsaved.Load() < saveBytes && !urgent) {
 			return
 		}
+		last = began
 		for _, m := range r.All() {
 			if due {
 				m.Compare()

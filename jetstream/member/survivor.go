@@ -25,6 +25,27 @@ func (m *Member) GoOnAlone() error {
 		if m.group == nil || !m.group.Survives() {
 			return errors.New("the replica is not the survivor of two")
 		}
+		m.survived = !m.group.WasRescued()
 		return m.opt.Groups.Host().Rescue(m.opt.Group)
+	})
+}
+
+// HasAllAcknowledged reports whether no former member can have an acknowledged message that the group
+// lacks, as one may after a rescue.
+func (m *Member) HasAllAcknowledged() (yes bool) {
+	_ = m.opt.Groups.Call(func() { yes = m.group != nil && (m.survived || !m.group.WasRescued()) })
+	return yes
+}
+
+// askIfRemoved lets a replica that is assigned elsewhere learn of its removal, even if none of the
+// members that it knows is left.
+func (m *Member) askIfRemoved() {
+	if servers := m.Wanted(); len(servers) == 0 || slices.Contains(servers, m.opt.Server) || m.Leadership().Leader != "" {
+		return
+	}
+	m.opt.Groups.Enqueue(func() {
+		if m.group != nil {
+			m.group.AskIfRemoved(m.wanted)
+		}
 	})
 }

@@ -29,7 +29,7 @@ type Listing struct {
 
 // Deletes reports whether the stream with an ID is known to be deleted: only then may its data go.
 func (l *Listing) Deletes(id string) bool {
-	return l.Settings == nil && l.ID == id || l.Replaces != "" && l.Replaces == id
+	return l.Settings == nil && l.ID == id || l.Replaces != "" && l.Replaces == id || slices.Contains(l.Deletions, id)
 }
 
 // Note records a change that was agreed on.

@@ -51,6 +51,10 @@ type Stream struct {
 	Found time.Time `json:"found,omitzero"`
 	// Deleted is when it was deleted, zero for a stream that is there.
 	Deleted time.Time `json:"deleted,omitzero"`
+	// Deletions are the IDs of the last streams that had its name and were deleted. Put sets them.
+	Deletions []string `json:"deletions,omitempty"`
+	// Dissolved are the last groups that it has had, and that have ended without losing anything.
+	Dissolved []string `json:"dissolved,omitempty"`
 	// Membership is set if the entry is no stream, but the record of a server.
 	Membership *Membership `json:"membership,omitempty"`
 }
@@ -183,6 +187,7 @@ func (l *List) Put(k Key, s *Stream) error {
 	if !l.leads {
 		return ErrNotLeader
 	}
+	s = s.inherit(l.streams[k])
 	text, err := json.Marshal(s)
 	if err != nil {
 		return fmt.Errorf("list stream %s: %w", k.Stream, err)

@@ -23,6 +23,8 @@ type Server struct {
 	Gone bool
 	// Full is set if it has more streams with several copies than max_ha_assets allows.
 	Full bool
+	// DiskFull is set while it refuses messages. It gets a replica only if there are too few others.
+	DiskFull bool
 }
 
 // NoNewReplicas is the tag of servers that keep their copies but get no new ones. [JC-31]
@@ -106,7 +108,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 	}
 	slices.SortFunc(fit, func(a, b *Server) int {
 		return cmp.Or(compareBool(b.Name == r.Keeps, a.Name == r.Keeps),
-			compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Gone, b.Gone), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
+			compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Gone, b.Gone),
+			compareBool(a.DiskFull, b.DiskFull), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
 	})
 	taken := make(map[string]bool) // unique tags
 	absent := 0

@@ -93,10 +93,16 @@ func (r *Readers) loadLocked() {
 		r.log.Errorf("JetStream account %q: the list of consumers to delete at other streams cannot be read: %v", r.account.Name(), err)
 	}
 	r.list = slices.DeleteFunc(r.list, func(e *reader) bool { return e == nil })
+	if err == nil && len(text) > 0 && len(r.list) == 0 { // as earlier versions have left it
+		r.saveLocked()
+	}
 }
 
 func (r *Readers) saveLocked() {
 	text, err := json.Marshal(r.list)
+	if len(r.list) == 0 {
+		text = nil // so no file is left
+	}
 	if err == nil {
 		err = r.file.Save(text)
 	}

@@ -257,7 +257,7 @@ func (g *Group) installPart(x *part, first bool) {
 		return
 	}
 	if err != nil {
-		c.busy = false // startCatchUps begins again
+		c.busy = errors.Is(err, store.ErrFull) // startCatchUps begins again, on a full disk after answerTicks
 		return
 	}
 	if ask != nil {

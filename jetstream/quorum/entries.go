@@ -306,7 +306,7 @@ func (g *Group) lastUnneeded() uint64 {
 		index = g.shownIndex
 	}
 	for i := range g.members.list {
-		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.reaches(m) {
+		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.reaches(m) && !g.isFull(m) {
 			index = min(index, g.matchOf(m.ID))
 		}
 	}

@@ -310,6 +310,10 @@ func (h *Host) dispatch(p *peer, x *part) {
 	case g == nil || g.err != nil:
 	case g.id == x.to:
 		g.receivePart(p, x)
+	case x.kind == partAlive && x.to == x.from: // see AskIfRemoved
+		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
+			g.rejectFormerMember(p, x.from)
+		}
 	case g.id < x.to: // this server was added again under a new ID: announce the old one, to be told that it is removed
 		h.send(p, &part{kind: partAlive, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescued && g.members.find(x.from) == nil:

@@ -71,6 +71,9 @@ func (g *Group) Survives() bool {
 	return len(list) == 2 && list[0].Role == Voter && list[1].Role == Voter && g.doubt == nil && g.checkRescue() == nil
 }
 
+// WasRescued reports whether the group has ever gone on without a majority.
+func (g *Group) WasRescued() bool { return g.members.rescued > 0 }
+
 // checkRescue returns why the group must not be rescued by this member, nil if it may.
 func (g *Group) checkRescue() error {
 	if leader := g.node.BasicStatus().Lead; g.err != nil || leader != 0 {
@@ -162,6 +165,16 @@ func (g *Group) rejectFormerMember(p *peer, from uint64) {
 		kind = partLeftOut
 	}
 	g.host.send(p, &part{kind: kind, group: g.name, to: from, from: g.id})
+}
+
+// AskIfRemoved asks servers whether this member still belongs to the group. Their members are not known
+// here, so the question is addressed to this one. They respond only if it does not.
+func (g *Group) AskIfRemoved(servers []string) {
+	for _, server := range servers {
+		if server != g.host.opt.Server && g.err == nil {
+			g.host.send(g.host.peer(server), &part{kind: partAlive, group: g.name, to: g.id, from: g.id})
+		}
+	}
 }
 
 // endLeftOut ends the group because another member has gone on without this one. Its machine gets all

@@ -249,6 +249,10 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		return
 	}
 	switch m.GetType() {
+	case pb.MsgApp:
+		if !g.limitEntries(m) {
+			return
+		}
 	case pb.MsgSnap:
 		g.handleSnapshot(p, m)
 		return

@@ -26,6 +26,8 @@ type Local struct {
 	Cause   Cause
 	// Superseded is set if a newer stream has the name or subjects of the one that is open or offline here.
 	Superseded bool
+	// Remains is set if quarantined or offline data is here that is known to be deleted.
+	Remains bool
 	// Migrated is set if a replica of a former nats-server cluster waits here (jetstream/regroup).
 	Migrated bool
 }
@@ -65,6 +67,8 @@ const (
 	LoadAccount                      // from the resolver, if there is one
 	Delete                           // the open stream and its files
 	DeleteFiles                      // of a stream that is not open
+	DeleteRemains                    // see Local.Remains
+	Drop                             // the replica of a group that was dissolved without it
 	Create                           // an empty replica, for the group to add
 	Recreate                         // an unreplicated memory stream that has ended with its server
 	Recover                          // open an offline stream
@@ -97,6 +101,10 @@ func Next(want *meta.Listing, have *Local) Step {
 		return Step{Delete, "it was deleted and is still open"}
 	case deleted:
 		return Step{DeleteFiles, "it was deleted and its files are still here"}
+	case have.Remains:
+		return Step{DeleteRemains, "files of a deleted stream are still here"}
+	case have.Replica != nil && want != nil && want.ID == have.ID && want.Drops(have.Replica.Group, have.Server):
+		return Step{Drop, "its replica was dropped and is still open"}
 	case have.Replica != nil && have.Replica.Failed:
 		return Step{Reopen, "its replica has failed"}
 	case have.Superseded && have.MetaCurrent:

@@ -29,6 +29,7 @@ func TestNext(t *testing.T) {
 		bootstraps  = func(l *meta.Listing) { l.Holder = "N1" }
 		inMemory    = func(l *meta.Listing) { l.Settings.Storage = api.MemoryStorage }
 		replaces    = func(l *meta.Listing) { l.Replaces = "old" }
+		dissolved   = func(l *meta.Listing) { l.Dissolved = []string{"former"} }
 		migrated    = func(l *meta.Listing) { l.Former = new(layout.Former) }
 		deleted     = &meta.Listing{Stream: &meta.Stream{ID: "id", Members: all}}
 		r1, r3      = assign("", 1, here), assign("G", 3, all)
@@ -47,6 +48,11 @@ func TestNext(t *testing.T) {
 		{"nor a replica", nil, replica("id", Replica{Group: "G", Removed: true}), Done},
 		{"deleted", deleted, open("id"), Delete},
 		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
+		{"deleted, and quarantined", deleted, Local{Remains: true}, DeleteRemains},
+		{"its group was dissolved", assign("", 1, other, dissolved), replica("id", Replica{Group: "former"}), Drop},
+		{"and it has another one", assign("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), Drop},
+		{"it was dissolved after a rescue", assign("", 1, other), replica("id", Replica{Group: "former"}), Replace},
+		{"it is the one that goes on", assign("", 1, here, dissolved), replica("id", Replica{Group: "former"}), Done},
 		{"deleted, without the account", deleted, Local{ID: "id"}, DeleteFiles},
 		{"deleted and gone needs no account", deleted, Local{}, Done},
 		{"another stream of the name was deleted", deleted, open("old"), Done},

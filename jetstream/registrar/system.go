@@ -138,5 +138,5 @@ func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
 		}
 		deleted++
 	}
-	return deleted, nil
+	return deleted, r.changeError(r.Site.Change(func(l *meta.List) error { return l.NotePurged(account) }))
 }

@@ -52,6 +52,9 @@ func (t *Target) Install(into *file.Store, index uint64, part []byte, first bool
 	return t.asked.encode(), nil
 }
 
+// ExpectsMessages reports whether the next part has messages.
+func (t *Target) ExpectsMessages() bool { return t.asked.phase == messages }
+
 // maxAnswerBytes is more than the largest message takes, or the state of 100,000 consumers.
 const maxAnswerBytes = 2 * store.MaxRecordBytes
 

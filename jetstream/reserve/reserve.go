@@ -1,4 +1,8 @@
-// Package reserve keeps room on a disk for what makes room on it.
+// Package reserve keeps a server working on a full disk, so that messages can still be removed. [J-70]
+//
+// A file of zeros holds space back (reserve.go). A write that finds no space gets some of it (fs.go).
+// The server then refuses new messages until the file is whole again; in a cluster it does so earlier,
+// while the journal still has space (space.go).
 package reserve
 
 import (
@@ -13,128 +17,202 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Reserve is a file that does nothing but take room. When the disk is full it is
-// given up, so that purges, deletes and acknowledgements can be written and make
-// room; until it can be made again nothing is stored. [J-70]
+const (
+	fileName = "reserve"
+	// maxGrowth is how many times its size the reserve of a busy cluster member may have.
+	maxGrowth = 8
+	// chunkBytes is how much of the file is read or written at once.
+	chunkBytes = 256 << 10
+)
+
+// Remedy is what the log and /healthz tell the operator of a full disk.
+const Remedy = "free space on it, or purge or delete a stream"
+
+// Options describe a reserve.
+type Options struct {
+	FS  vfs.FS
+	Dir string
+	Log core.Logger
+	// Size is in bytes, 0 for no reserve.
+	Size int64
+	// Free returns the free bytes of the disk, and Used those that streams take. Both are nil for a server
+	// that has no journal, and may fill its disk.
+	Free, Used func() int64
+	// Changed is called when IsFull has changed. It must not block, and may be nil.
+	Changed func()
+}
+
+// Reserve is the space that is held back on a disk. Any goroutine may use it.
 type Reserve struct {
 	// Immutable after construction.
-	fs   vfs.FS
-	log  core.Logger
+	opt  Options
 	name string
-	size int64 // bytes, 0 for no reserve
 
-	gone    atomic.Bool           // it was given up, or could not be made: nothing may be stored
-	recent  atomic.Bool           // it was given up since the last Update
-	refused atomic.Pointer[error] // why a message was refused last, nil for none since the last look
+	gone    atomic.Bool           // a write has found no space, and the file is not whole again
+	left    atomic.Int64          // bytes in the file; changed under mu
+	written atomic.Int64          // bytes, through FS
+	refused atomic.Pointer[error] // why a message was refused last, nil for none since the last Update
+	space   space
 
-	mu   sync.Mutex // held while the file is made or removed
-	ours bool       // the file is midge's
-	told bool       // that messages are refused; owned by upkeep
+	mu    sync.Mutex // held while the file is changed; guards the fields below
+	size  int64      // Options.Size, or 0 if the file is not midge's
+	extra int64      // bytes beyond size, for what a busy server has under way
+	ours  bool       // the file was found to be midge's
+
+	// Owned by the caller of Update.
+	told        bool  // that messages are refused
+	lastWritten int64 // written at the last Update
 }
 
-const reserveName = "reserve"
-
-// New returns the reserve of a folder, which is not made yet. size is in bytes, 0 for none.
-func New(fs vfs.FS, dir string, size int64, log core.Logger) *Reserve {
-	return &Reserve{fs: fs, log: log, name: path.Join(dir, reserveName), size: size}
-}
-
-// IsGone reports whether the reserve was given up: nothing may be stored until there is one again.
-func (r *Reserve) IsGone() bool { return r.gone.Load() }
-
-// Release removes the reserve and reports whether there was one.
-func (r *Reserve) Release() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.size == 0 || r.gone.Load() {
-		return false
-	}
-	if !r.ours {
-		return false
-	}
-	r.recent.Store(true)
-	r.gone.Store(true)
-	return r.fs.Remove(r.name) == nil
+// New returns the reserve of a directory. Hold creates its file.
+func New(opt Options) *Reserve {
+	return &Reserve{opt: opt, name: path.Join(opt.Dir, fileName), size: opt.Size}
 }
 
 // Refuse notes why a message was not stored.
 func (r *Reserve) Refuse(err error) { r.refused.Store(&err) }
 
-// Update logs when messages begin to be refused, and when that ends. It makes the
-// reserve when there is room for it. If that fails for another reason, there is no
-// reserve.
+// Update is called each second. It logs when messages begin to be refused and when that ends, and
+// restores the reserve as far as there is space.
 func (r *Reserve) Update() {
-	if cause := r.refused.Swap(nil); cause != nil || r.gone.Load() {
-		switch {
-		case r.told:
-		case r.gone.Load() || vfs.NoRoom(*cause):
-			r.log.Warnf("JetStream: the disk is full, messages are refused")
-		default:
-			r.log.Warnf("JetStream: messages are refused: %v", *cause)
-		}
-		r.told = true
-	} else if r.told {
-		r.log.Noticef("JetStream: messages are stored again")
-		r.told = false
-	}
-	if r.gone.Load() && !r.recent.Swap(false) { // else the write that it was given up for may not be done yet
+	r.logRefusals()
+	written := r.written.Load()
+	if r.growFor(written-r.lastWritten) || r.gone.Load() {
 		r.Hold()
 	}
+	r.lastWritten = written
+	r.forgetTaken()
+}
+
+func (r *Reserve) logRefusals() {
+	cause := r.refused.Swap(nil)
+	full := r.IsFull() || cause != nil && vfs.NoRoom(*cause)
+	switch refuses := full || cause != nil; {
+	case refuses == r.told:
+		return
+	case full:
+		r.opt.Log.Warnf("JetStream: the disk is full, messages are refused: %s", Remedy)
+	case refuses:
+		r.opt.Log.Warnf("JetStream: messages are refused: %v", *cause)
+	default:
+		r.opt.Log.Noticef("JetStream: messages are stored again")
+	}
+	r.told = !r.told
+}
+
+// growFor reports whether the reserve is to grow after a second in which some bytes were written. A
+// cluster cannot take back what is under way when something else fills the disk, and that is less
+// than it writes in a second.
+func (r *Reserve) growFor(written int64) bool {
+	if r.opt.Free == nil || written < r.left.Load()/2 || r.IsFull() {
+		return false
+	}
+	extra := min(written, r.opt.Free()/maxGrowth)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.extra = min(max(r.extra, extra), (maxGrowth-1)*r.size)
+	return r.size+r.extra > r.left.Load()
 }
 
 // IsMissing reports whether there is no reserve yet.
 func (r *Reserve) IsMissing() bool {
-	f, err := r.fs.Open(r.name)
+	f, err := r.opt.FS.Open(r.name)
 	if err == nil {
 		err = f.Close()
 	}
 	return errors.Is(err, vfs.ErrNotExist)
 }
 
-// Hold makes the reserve, unless there is one.
+// Hold creates the reserve or restores it, as far as there is space. If that fails for another
+// reason, the server does without.
 func (r *Reserve) Hold() {
+	defer r.look()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.size == 0 {
 		return
 	}
-	if err := r.makeLocked(); vfs.NoRoom(err) || !vfs.Short(err) { // short of something else: as before
-		r.gone.Store(vfs.NoRoom(err))
+	if err := r.fillLocked(); vfs.NoRoom(err) || !vfs.Short(err) { // short of something else: as before
+		r.gone.Store(vfs.NoRoom(err) && r.left.Load() < r.size)
 	}
 }
 
-func (r *Reserve) makeLocked() error {
-	f, err := r.fs.Open(r.name)
+func (r *Reserve) fillLocked() (err error) {
+	f, err := r.opt.FS.Open(r.name)
 	if errors.Is(err, vfs.ErrNotExist) {
-		f, err = r.fs.Create(r.name)
+		f, err = r.opt.FS.Create(r.name)
 	}
 	if err != nil {
 		return err
 	}
+	defer func() { err = errors.Join(err, f.Close()) }()
 	size, err := f.Size()
-	if r.ours = err == nil && size <= 16*r.size && blank(f, size); !r.ours {
-		r.log.Warnf("JetStream: %s is not midge's and is left alone, so nothing is kept back for a full disk", r.name)
-		r.size = 0
-		return errors.Join(err, f.Close())
-	}
-	if size < r.size {
-		// Written, not only made longer: that would take no room.
-		_, err = f.WriteAt(make([]byte, r.size-size), size)
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
 	if err != nil {
-		err = errors.Join(err, r.fs.Remove(r.name))
+		return err
 	}
+	if r.ours = r.ours || size <= 2*maxGrowth*r.size && isBlank(f, size); !r.ours {
+		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so nothing is kept back for a full disk", r.name)
+		r.size = 0
+		return nil
+	}
+	zeros := make([]byte, chunkBytes)
+	for want := r.size + r.extra; size < want && err == nil; {
+		var n int
+		n, err = f.WriteAt(zeros[:min(want-size, chunkBytes)], size) // a longer file alone would take no space
+		size += int64(n)
+	}
+	r.left.Store(size)
 	return err
 }
 
-// blank reports whether there are only zeros in a file.
-func blank(f vfs.File, size int64) bool {
-	b := make([]byte, size)
-	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
+// isBlank reports whether there are only zeros in a file.
+func isBlank(f vfs.File, size int64) bool {
+	b := make([]byte, min(size, chunkBytes))
+	for off := int64(0); off < size; off += chunkBytes {
+		n, err := f.ReadAt(b, off)
+		if err != nil && !errors.Is(err, io.EOF) || bytes.Count(b[:n], []byte{0}) < n {
+			return false
+		}
+	}
+	return true
+}
+
+const (
+	// slackBytes is given up beyond what a write needs, for the file system's own records.
+	slackBytes = 32 << 10
+	// smallBytes is the most that one write gets of the last quarter of the reserve, which is kept for
+	// purges, deletes, elections and restarts.
+	smallBytes = 64 << 10
+)
+
+// release gives up space for a write of some bytes, and reports whether it could. It gives no more than
+// that, since whatever has filled the disk may take all that it finds.
+func (r *Reserve) release(need int) bool {
+	defer r.look()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.size == 0 {
 		return false
 	}
-	return len(bytes.Trim(b, "\x00")) == 0
+	r.gone.Store(true)
+	r.extra = 0
+	left := r.left.Load()
+	rest := max(left-int64(need)-slackBytes, 0)
+	if left == 0 || need > smallBytes && rest < r.size/4 {
+		return false
+	}
+	f, err := r.opt.FS.Open(r.name)
+	if err == nil {
+		err = errors.Join(f.Truncate(rest), f.Close())
+	}
+	if err != nil { // as on a file system that needs space to truncate
+		if rest = 0; r.opt.FS.Remove(r.name) != nil {
+			return false
+		}
+	}
+	r.left.Store(rest)
+	return true
 }
+
+// Release gives up space for one small write, and reports whether it could.
+func (r *Reserve) Release() bool { return r.release(smallBytes) }

@@ -109,11 +109,11 @@ func (s *Stream) admit(p *publication) *refusal {
 // would exceed. [J-25]
 func (s *Stream) checkRoom(p *publication) *api.Error {
 	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
-	why := s.Env.Host.Refuses(cfg, s.uncounted+size)
+	why := s.refuses(cfg, s.uncounted+size)
 	if why != nil && s.staged == nil { // checkBatch has just counted
 		s.appendAccepted()
 		s.countUsage() // the append may have evicted messages
-		why = s.Env.Host.Refuses(cfg, size)
+		why = s.refuses(cfg, size)
 	}
 	if why == nil {
 		s.uncounted += size

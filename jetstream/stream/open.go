@@ -73,7 +73,7 @@ func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
 	o := s.Env
 	opt := file.Options{
 		FS: o.FS, Dir: path.Join(s.Dir, layout.MsgsDir), Limits: layout.LimitsOf(cfg), FirstSeq: cfg.FirstSeq, Sync: o.syncLevel(cfg), Mirror: cfg.Mirror != nil,
-		Relief: s.Env.Host.FreeReserve, MemorySizes: cfg.Storage == api.MemoryStorage,
+		DiskFull: s.isDiskFull, MemorySizes: cfg.Storage == api.MemoryStorage,
 		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
 	}
 	if s.Copied { // the log of the group has what is not synced here
@@ -108,6 +108,9 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 	if used := s.used.Load(); cfg.Replicas != s.Config().Replicas { // another tier counts it
 		s.Env.Host.AddUsage(s.Config(), -used)
 		s.Env.Host.AddUsage(cfg, used)
+	}
+	if f, ok := s.Messages.(*file.Store); ok {
+		f.SetCompress(cfg.Compression == api.S2Compression)
 	}
 	s.dedupe.Window = cfg.Duplicates
 	s.config.Store(cfg)

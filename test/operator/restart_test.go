@@ -15,6 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -137,11 +139,19 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 	if _, body := harness.Get(t, c.servers[2], "/healthz?details=true"); strings.Count(string(body), "its account is unknown") != 3 {
 		t.Errorf("health: %s", body)
 	}
+	readers := filepath.Join(c.stores[2], "readers")
+	if err := metafile.Write(vfs.OS{}, readers, gone.public, []byte(`[{"stream":"O","name":"reader"}]`)); err != nil {
+		t.Fatal(err)
+	}
 	harness.Until(t, "the purge is initiated", func() bool {
 		m, err := sys.Request("$JS.API.ACCOUNT.PURGE."+gone.public, nil, 5*time.Second)
 		return err == nil && strings.Contains(string(m.Data), `"initiated":true`)
 	})
 	for _, dir := range c.stores {
 		awaitGone(filepath.Join(dir, "jetstream", gone.public))
+	}
+	awaitGone(filepath.Join(readers, gone.public+".meta"))
+	if log := c.servers[2].Log(); strings.Count(log, "nats server account purge "+gone.public) != 1 || strings.Contains(log, "Account fetch failed") {
+		t.Errorf("want one warning, with the remedy:\n%s", log)
 	}
 }

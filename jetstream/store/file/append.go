@@ -136,7 +136,6 @@ func (s *Store) appendLocked(r *store.Record) error {
 	if r.Seq-s.active.base > math.MaxInt32 {
 		return store.ErrSequence // prepare starts a new segment after a jump
 	}
-	s.growing = true
 	off := s.encodeMessage(r)
 	s.addLocked(s.active, r, off, int64(len(s.tail.buf))+s.tail.off-off, size)
 	switch r.Rollup {
@@ -190,9 +189,12 @@ func (s *Store) encodeMessage(r *store.Record) int64 {
 	return off
 }
 
+// SetCompress changes Options.Compress for the messages that are appended from now on.
+func (s *Store) SetCompress(on bool) { s.compress.Store(on) }
+
 // pack compresses headers and payload as one block, nil if they stay as they are.
 func (s *Store) pack(r *store.Record) []byte {
-	if !s.opt.Compress {
+	if !s.compress.Load() {
 		return nil
 	}
 	return format.Pack(r, &s.scratch)
@@ -291,7 +293,7 @@ func (s *Store) fill(size int64) error {
 	from := max(s.room, s.active.end)
 	ahead := min(max(s.committed, s.active.end, fillLeast), fillBytes)
 	to := max(need, min(from+ahead, s.opt.SegmentBytes))
-	if s.tight {
+	if s.isTight() {
 		to = need
 	}
 	if to-from <= fillBytes {

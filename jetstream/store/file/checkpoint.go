@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // The checkpoint says what the log up to a position amounts
@@ -127,11 +128,8 @@ func (s *Store) writeCheckpoint() error {
 	if err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	err = ownfile.Replace(s.opt.FS, s.path(format.CheckpointName), b, true)
-	if err != nil && trash > 0 && s.relieved(err) {
-		err = ownfile.Replace(s.opt.FS, s.path(format.CheckpointName), b, true)
-	}
-	if err != nil {
+	if err := ownfile.Replace(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
+		s.tight = s.tight || trash > 0 && vfs.NoRoom(err)
 		return fmt.Errorf("checkpoint: %w", full(err))
 	}
 	s.tight = false

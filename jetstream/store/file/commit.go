@@ -85,10 +85,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	}
 	// What was staged since prepare may have used up the room behind the log, and
 	// without any the file would look as if it had been cut.
-	err := s.fill(sealRoom)
-	if err != nil && s.relieved(err) {
-		err = s.fill(sealRoom)
-	}
+	err := s.noteShortage(s.fill(sealRoom))
 	if errors.Is(err, store.ErrFull) {
 		return s.undo(err)
 	} else if err != nil {
@@ -152,16 +149,13 @@ func (s *Store) flush() error {
 	if s.written >= end {
 		return nil
 	}
-	err := s.writeActive(end)
-	if err != nil && s.relieved(err) {
-		err = s.writeActive(end)
-	}
+	err := s.noteShortage(s.writeActive(end))
 	if vfs.Short(err) {
 		return s.undo(err)
 	} else if err != nil {
 		return s.fail(fmt.Errorf("write segment %d: %w", s.active.id, err))
 	}
-	s.written, s.growing = end, false
+	s.written = end
 	return nil
 }
 
@@ -184,7 +178,6 @@ func (s *Store) undo(cause error) error {
 	defer s.mu.Unlock()
 	s.undone.Add(1)
 	before, limits := s.state, s.limits
-	s.growing = false
 	s.leaveBehind()
 	s.retireAll()
 	if err := s.reloadLocked(true); vfs.Short(err) {

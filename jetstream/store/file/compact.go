@@ -79,7 +79,7 @@ func (s *Store) planMaintenance(budget int64) ([]compactee, error) {
 	for _, g := range s.trash {
 		waste += g.end
 	}
-	due := s.behind >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8 || s.tight || len(run) > 0
+	due := s.behind >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8 || s.tight || len(run) > 0 || s.isTight() && s.hasGarbageLocked()
 	s.mu.RUnlock()
 	if !due {
 		return nil, nil

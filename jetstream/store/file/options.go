@@ -71,9 +71,9 @@ type Options struct {
 	// missing. Without it the rest does, and the store says what is lost.
 	EndAtGap bool
 
-	// Relief makes room on a full disk for what removes messages or says what became
-	// of them, and reports whether there was any to make. nil makes none. [J-70]
-	Relief func() bool
+	// DiskFull reports whether the disk is short of space. The store then frees what it can at once, and
+	// allocates nothing ahead. It may be nil. [J-70]
+	DiskFull func() bool
 
 	// Drain stops the writer of a Replicated store until resume is called, and returns when nothing is
 	// ahead or staged, or it has waited long enough. Without it Maintain does nothing for a busy leader.

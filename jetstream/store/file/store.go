@@ -24,6 +24,7 @@ type Store struct {
 	cache  *cache.Pages
 
 	lastSync atomic.Int64 // Unix nanoseconds
+	compress atomic.Bool  // see SetCompress
 	// broken is why the state in memory cannot be trusted for writing any more:
 	// the disk did not answer when it had to be looked at for a removal.
 	broken    atomic.Pointer[error]
@@ -56,7 +57,6 @@ type Store struct {
 	meta       store.Record
 	peek       readAhead // of the messages at the front, which limits remove
 
-	growing bool  // messages were appended that are not written yet
 	tight   bool  // the disk was full: what can go does so with the next checkpoint
 	spoiled error // why a change of this batch could not be made, see spoil
 
@@ -167,6 +167,7 @@ func Open(opt Options) (*Store, error) {
 		opt: opt, unlock: unlock, cache: cache.NewPages(opt.CacheBytes),
 		files: cache.NewFiles(opt.FS, opt.Dir),
 	}
+	s.compress.Store(opt.Compress)
 	s.state.consumers = map[string]*consumer{}
 	s.lastSync.Store(time.Now().UnixNano())
 	if err = s.load(); err == nil {

@@ -68,6 +68,18 @@ func ReadChange(v *store.Varints) (k Kind, flags byte, body []byte, ok bool) {
 	return k, flags, v.Bytes(int(n)), true
 }
 
+// HasMessages reports whether changes add any message.
+func HasMessages(changes []byte) bool {
+	v := store.Varints{Rest: changes}
+	ReadChangesHead(&v)
+	for len(v.Rest) > 0 {
+		if k, _, _, ok := ReadChange(&v); !ok || k == KindMessage {
+			return ok
+		}
+	}
+	return false
+}
+
 // EachMessage calls seen with each message in changes, also with those that go again. seen
 // borrows them.
 func EachMessage(changes []byte, seen func(m *store.Record)) error {

@@ -1,0 +1,27 @@
+package stream
+
+import "github.com/midge-nats/midge/jetstream/api"
+
+// Space is a Host that knows of full disks. [J-70]
+type Space interface {
+	// IsDiskFull reports whether this server refuses messages for lack of disk space.
+	IsDiskFull() bool
+	// LacksSpace reports whether full disks keep a stream from storing size more bytes.
+	LacksSpace(c *api.StreamConfig, size int64) bool
+}
+
+func (s *Stream) isDiskFull() bool {
+	space, ok := s.Env.Host.(Space)
+	return ok && space.IsDiskFull()
+}
+
+// refuses returns an error if size more bytes exceed a limit, or the space on the disks.
+func (s *Stream) refuses(c *api.StreamConfig, size int64) *api.Error {
+	if space, ok := s.Env.Host.(Space); ok && space.LacksSpace(c, size) {
+		return api.ErrInsufficientResources
+	}
+	return s.Env.Host.Refuses(c, size)
+}
+
+// ExpectsMessages reports whether the next part that Install takes has messages.
+func (c *Copy) ExpectsMessages() bool { return c.target.ExpectsMessages() }

@@ -1,0 +1,138 @@
+package server
+
+import (
+	"path"
+	"strings"
+	"sync"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// volumes has the volume of each store directory that is to have one.
+var volumes sync.Map
+
+func init() {
+	machine := findDisk
+	findDisk = func(dir string) (vfs.FS, func(string) int64) {
+		if v, ok := volumes.Load(dir); ok {
+			return v.(*volume), func(string) int64 { return v.(*volume).free() }
+		}
+		return machine(dir)
+	}
+}
+
+// volume is a directory of the machine with a capacity. It counts whole pages, and syncs nothing.
+type volume struct {
+	vfs.OS
+
+	mu       sync.Mutex // guards the fields below
+	capacity int64
+	used     int64
+	sizes    map[string]*int64 // by file name
+}
+
+const pageBytes = 4096
+
+func toPages(n int64) int64 { return (n + pageBytes - 1) / pageBytes * pageBytes }
+
+func newVolume(capacity int64) *volume {
+	return &volume{capacity: capacity, sizes: make(map[string]*int64)}
+}
+
+func (v *volume) free() int64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return max(v.capacity-v.used, 0)
+}
+
+// fill is another program that takes all free space.
+func (v *volume) fill() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.capacity = v.used
+}
+
+func (v *volume) Create(name string) (vfs.File, error) { return v.wrap(name)(v.OS.Create(name)) }
+func (v *volume) Open(name string) (vfs.File, error)   { return v.wrap(name)(v.OS.Open(name)) }
+func (v *volume) SyncDir(string) error                 { return nil }
+
+func (v *volume) wrap(name string) func(vfs.File, error) (vfs.File, error) {
+	return func(f vfs.File, err error) (vfs.File, error) {
+		if err != nil {
+			return nil, err
+		}
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		if v.sizes[name] == nil {
+			v.sizes[name] = new(int64)
+		}
+		return &volumeFile{f, v, v.sizes[name]}, nil
+	}
+}
+
+func (v *volume) Remove(name string) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	err := v.OS.Remove(name)
+	if err == nil {
+		v.forgetLocked(name)
+	}
+	return err
+}
+
+func (v *volume) forgetLocked(name string) {
+	if size := v.sizes[name]; size != nil {
+		v.used -= *size
+		delete(v.sizes, name)
+	}
+}
+
+func (v *volume) Rename(from, to string) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if err := v.OS.Rename(from, to); err != nil {
+		return err
+	}
+	v.forgetLocked(to)
+	for name, size := range v.sizes {
+		if name == from || strings.HasPrefix(name, from+"/") {
+			delete(v.sizes, name)
+			v.sizes[path.Join(to, name[len(from):])] = size
+		}
+	}
+	return nil
+}
+
+type volumeFile struct {
+	vfs.File
+	volume *volume
+	size   *int64 // in whole pages
+}
+
+func (f *volumeFile) Sync() error { return nil }
+
+func (f *volumeFile) WriteAt(p []byte, off int64) (int, error) {
+	v := f.volume
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	end := min(off+int64(len(p)), *f.size+max(v.capacity-v.used, 0))
+	n, err := f.File.WriteAt(p[:max(end-off, 0)], off)
+	if grown := toPages(end) - *f.size; grown > 0 && n > 0 {
+		*f.size, v.used = *f.size+grown, v.used+grown
+	}
+	if err == nil && n < len(p) {
+		err = vfs.ErrNoSpace
+	}
+	return n, err
+}
+
+// Truncate takes no space for a longer file, as most file systems do.
+func (f *volumeFile) Truncate(size int64) error {
+	v := f.volume
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if freed := *f.size - toPages(size); freed > 0 {
+		*f.size, v.used = *f.size-freed, v.used-freed
+	}
+	return f.File.Truncate(size)
+}

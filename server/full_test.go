@@ -1,0 +1,400 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/jetstream/reserve"
+)
+
+// onVolumes is a cluster, or a single server, whose disks can be full.
+type onVolumes struct {
+	t       *testing.T
+	dirs    []string
+	volumes []*volume
+	routes  []string // addresses
+	servers []*Server
+	logs    []*logtest.Log
+	client  js.JetStream
+	acked   map[string]uint64 // the last sequence, by stream
+}
+
+// startOnVolumes starts servers whose max_file_store is the size of their volumes, with the streams BIG
+// and KEPT on all of them.
+func startOnVolumes(t *testing.T, size int, capacity int64) *onVolumes {
+	t.Helper()
+	c := &onVolumes{t: t, servers: make([]*Server, size), routes: make([]string, size), acked: make(map[string]uint64)}
+	for i := range size {
+		c.dirs, c.volumes, c.logs = append(c.dirs, t.TempDir()), append(c.volumes, newVolume(capacity)), append(c.logs, new(logtest.Log))
+		volumes.Store(c.dirs[i], c.volumes[i])
+	}
+	t.Cleanup(func() {
+		for i, s := range c.servers {
+			if s.Shutdown(); t.Failed() {
+				t.Logf("N%d, with %d bytes free:\n%s", i, c.volumes[i].free(), c.logs[i])
+			}
+		}
+	})
+	for i := range size {
+		c.start(i, capacity)
+	}
+	c.connect()
+	for _, name := range []string{"BIG", "KEPT"} {
+		c.await("create "+name, func(ctx context.Context) error { return c.create(ctx, name) })
+	}
+	c.awaitHealthy()
+	return c
+}
+
+func (c *onVolumes) start(i int, limit int64) {
+	c.t.Helper()
+	text := fmt.Sprintf("server_name: N%d, listen: \"127.0.0.1:-1\", http: \"127.0.0.1:-1\"\n", i)
+	if len(c.dirs) == 1 {
+		text += fmt.Sprintf("jetstream { store_dir: %q, max_file_store: %d }", c.dirs[i], limit)
+	} else {
+		text += fmt.Sprintf("jetstream { store_dir: %q, max_file_store: %d, cluster_size: %d }\n", c.dirs[i], limit, len(c.dirs))
+		text += fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, strings.Join(c.routes, "\n"))
+	}
+	name := filepath.Join(c.t.TempDir(), "server.conf")
+	c.check(os.WriteFile(name, []byte(text), 0o600))
+	opts, _, err := conf.Load(name)
+	c.check(err)
+	s, err := NewServer(opts)
+	c.check(err)
+	s.SetLogger(c.logs[i], false, false)
+	c.servers[i] = s
+	if s.Start(); !s.ReadyForConnections(time.Minute) {
+		c.t.Fatalf("N%d does not start: %v", i, s.StartError())
+	}
+	if len(c.dirs) > 1 {
+		c.routes[i] = fmt.Sprintf(`"nats://%s"`, s.ClusterAddr())
+	}
+}
+
+// restartAll stops all servers, fills their disks to the last page, and starts them.
+func (c *onVolumes) restartAll() {
+	for i, s := range c.servers {
+		s.Shutdown()
+		c.routes[i] = ""
+	}
+	for i, v := range c.volumes {
+		v.fill()
+		c.start(i, 1<<30)
+	}
+	c.connect()
+}
+
+func (c *onVolumes) connect() {
+	nc, err := nats.Connect(c.servers[0].ClientURL(), nats.NoReconnect())
+	c.check(err)
+	c.t.Cleanup(nc.Close)
+	c.client, err = js.New(nc)
+	c.check(err)
+}
+
+func (c *onVolumes) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// await repeats a request until it succeeds.
+func (c *onVolumes) await(what string, f func(ctx context.Context) error) {
+	c.t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Second)
+		err := f(ctx)
+		if cancel(); err == nil {
+			return
+		} else if time.Now().After(deadline) {
+			c.t.Fatalf("%s: %v", what, err)
+		}
+	}
+}
+
+func (c *onVolumes) create(ctx context.Context, name string) error {
+	_, err := c.client.CreateStream(ctx, js.StreamConfig{Name: name, Replicas: len(c.servers)})
+	return err
+}
+
+func (c *onVolumes) publish(ctx context.Context, stream string, size int) error {
+	ack, err := c.client.Publish(ctx, stream, make([]byte, size))
+	if err == nil {
+		c.acked[stream] = ack.Sequence
+	}
+	return err
+}
+
+// store publishes messages of 64 KB, and repeats those that fail.
+func (c *onVolumes) store(stream string, messages int) {
+	c.t.Helper()
+	for range messages {
+		c.await("publish to "+stream, func(ctx context.Context) error { return c.publish(ctx, stream, 64<<10) })
+	}
+}
+
+func isRefusal(err error) bool {
+	var refused *js.APIError
+	return errors.As(err, &refused) && refused.ErrorCode == 10023
+}
+
+// awaitRefusal publishes until that is refused for lack of space.
+func (c *onVolumes) awaitRefusal() {
+	c.t.Helper()
+	c.await("a refusal", func(ctx context.Context) error {
+		if err := c.publish(ctx, "KEPT", 64<<10); !isRefusal(err) {
+			return fmt.Errorf("the response is %v", err) //nolint:errorlint // it may be nil
+		}
+		return nil
+	})
+}
+
+func (c *onVolumes) purge(ctx context.Context) error {
+	s, err := c.client.Stream(ctx, "BIG")
+	if err != nil {
+		return err
+	}
+	return s.Purge(ctx)
+}
+
+func (c *onVolumes) delete(ctx context.Context) error {
+	if err := c.client.DeleteStream(ctx, "BIG"); !errors.Is(err, js.ErrStreamNotFound) { // an earlier request may have done it
+		return err
+	}
+	return nil
+}
+
+// awaitHealth waits until a server's /healthz has a status, and a text in its details.
+func (c *onVolumes) awaitHealth(i, status int, text string) {
+	c.t.Helper()
+	c.await(fmt.Sprintf("the health of N%d", i), func(context.Context) error {
+		r, err := http.Get(fmt.Sprintf("http://%s/healthz?details=true", net.Addr(c.servers[i].MonitorAddr())))
+		if err != nil {
+			return err
+		}
+		defer r.Body.Close()
+		body, err := io.ReadAll(r.Body)
+		if r.StatusCode != status || !strings.Contains(string(body), text) || text == "" && strings.Contains(string(body), "notices") {
+			return fmt.Errorf("%d %s", r.StatusCode, body)
+		}
+		return err
+	})
+}
+
+func (c *onVolumes) awaitHealthy() {
+	c.t.Helper()
+	for i := range c.servers {
+		c.awaitHealth(i, http.StatusOK, "")
+	}
+}
+
+// awaitRecovery checks that all servers work again, and have all that was acknowledged of KEPT.
+func (c *onVolumes) awaitRecovery() {
+	c.t.Helper()
+	before := c.acked["KEPT"]
+	c.awaitHealthy()
+	c.store("KEPT", 1)
+	c.await("create a stream", func(ctx context.Context) error { return c.create(ctx, "NEW") })
+	last := c.acked["KEPT"]
+	if last <= before {
+		c.t.Errorf("sequence %d follows %d", last, before)
+	}
+	for i, s := range c.servers {
+		c.await(fmt.Sprintf("N%d has all messages", i), func(context.Context) error {
+			info, err := s.Jsz(&JSzOptions{})
+			if err == nil && info.Messages != last {
+				err = fmt.Errorf("it has %d of %d", info.Messages, last)
+			}
+			return err
+		})
+	}
+}
+
+// When something else has filled disks, a stream can be purged or deleted, also after a restart. Then all
+// servers work again. [J-70]
+func TestDisksFilledByOthers(t *testing.T) {
+	for _, x := range []struct {
+		servers, full int
+		restart       bool
+		remove        func(*onVolumes, context.Context) error
+	}{
+		{1, 1, true, (*onVolumes).purge},
+		{1, 1, false, (*onVolumes).delete},
+		{3, 3, true, (*onVolumes).purge},
+		{3, 3, false, (*onVolumes).delete},
+		{3, 2, false, (*onVolumes).purge},
+	} {
+		t.Run(fmt.Sprintf("%d of %d, restart %v", x.full, x.servers, x.restart), func(t *testing.T) {
+			t.Parallel()
+			c := startOnVolumes(t, x.servers, 1<<30)
+			c.store("BIG", 200)
+			c.store("KEPT", 3)
+			for _, v := range c.volumes[:x.full] {
+				v.fill()
+			}
+			c.await("the log names the way out", func(ctx context.Context) error {
+				if !strings.Contains(c.logs[0].String(), reserve.Remedy) {
+					return errors.Join(errors.New("it does not"), c.publish(ctx, "BIG", 64<<10))
+				}
+				return nil
+			})
+			c.keepFull(x.full)
+			if x.restart {
+				c.restartAll()
+			}
+			c.awaitRefusal()
+			c.awaitHealth(0, http.StatusOK, reserve.Remedy)
+			c.await("remove BIG", func(ctx context.Context) error { return x.remove(c, ctx) })
+			c.awaitRecovery()
+		})
+	}
+}
+
+// keepFull also takes the space that the journals of the first n servers give back.
+func (c *onVolumes) keepFull(n int) {
+	c.t.Helper()
+	for i, v := range c.volumes[:n] {
+		c.await("the journal is small", func(context.Context) error {
+			v.fill()
+			if size := sumFiles(filepath.Join(c.dirs[i], "cluster")); size > 2<<20 {
+				return fmt.Errorf("it has %d bytes", size)
+			}
+			return nil
+		})
+		v.fill()
+	}
+}
+
+// With one full disk of three a stream goes on, even if that is its leader's. The replica falls behind
+// and says so, and catches up after a purge. [J-70]
+func TestOneDiskOfThreeIsFull(t *testing.T) {
+	t.Parallel()
+	c := startOnVolumes(t, 3, 1<<30)
+	c.store("BIG", 200)
+	full := c.findLeader()
+	c.volumes[full].fill()
+	c.store("BIG", 400)
+	c.awaitHealth(full, http.StatusServiceUnavailable, reserve.Remedy)
+	c.await("purge", c.purge)
+	c.awaitRecovery()
+}
+
+func (c *onVolumes) findLeader() int {
+	s, err := c.client.Stream(c.t.Context(), "BIG")
+	c.check(err)
+	return int(s.CachedInfo().Cluster.Leader[1] - '0')
+}
+
+// A leader has accepted a message before it heard that its followers have no space for it. That message
+// does not keep the stream from being purged. [J-70]
+func TestPurgeBehindAMessageThatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	c := startOnVolumes(t, 3, 1<<30)
+	c.store("BIG", 200)
+	leader := c.findLeader()
+	for i, v := range c.volumes {
+		if i != leader {
+			v.fill()
+		}
+	}
+	for range 40 {
+		c.check(c.client.Conn().Publish("BIG", make([]byte, 1000<<10)))
+	}
+	c.awaitRefusal()
+	c.await("purge", c.purge)
+	c.awaitRecovery()
+}
+
+// All disks are filled while large messages are under way. [J-70]
+func TestDisksFilledUnderLoad(t *testing.T) {
+	t.Parallel()
+	c := startOnVolumes(t, 3, 1<<30)
+	c.await("the reserves have grown with the load", func(context.Context) error {
+		c.store("BIG", 100)
+		for _, dir := range c.dirs {
+			if size := sumFiles(filepath.Join(dir, reserveFile)); size < 2*reserveBytes {
+				return fmt.Errorf("one has %d bytes", size)
+			}
+		}
+		return nil
+	})
+	for i := range 40 {
+		c.check(c.client.Conn().Publish("BIG", make([]byte, 1000<<10)))
+		if i == 20 {
+			for _, v := range c.volumes {
+				v.fill()
+			}
+		}
+	}
+	c.await("purge", c.purge)
+	c.await("delete", c.delete)
+	c.awaitRecovery()
+}
+
+// Where max_file_store is the size of the volume, publishes that would fill it are refused, none goes
+// unanswered, and the meta group keeps working. [J-70]
+func TestLimitIsTheWholeVolume(t *testing.T) {
+	t.Parallel()
+	const capacity, size = 64 << 20, 256 << 10
+	c := startOnVolumes(t, 3, capacity)
+	stored := 0
+	c.await("the volume is nearly full", func(context.Context) error {
+		var acks []js.PubAckFuture
+		for range 16 {
+			ack, err := c.client.PublishAsync("BIG", make([]byte, size))
+			c.check(err)
+			acks = append(acks, ack)
+		}
+		refused := 0
+		for _, ack := range acks {
+			select {
+			case <-ack.Ok():
+				stored += size
+			case err := <-ack.Err():
+				if refused++; !isRefusal(err) {
+					t.Fatalf("after %d bytes: %v", stored, err)
+				}
+			case <-time.After(time.Minute):
+				t.Fatalf("no response after %d bytes", stored)
+			}
+		}
+		if refused < len(acks) || stored < capacity/2 {
+			return fmt.Errorf("%d bytes are stored", stored)
+		}
+		return nil
+	})
+	_, err := c.client.UpdateStream(t.Context(), js.StreamConfig{Name: "KEPT", Replicas: 3, Description: "changed"})
+	c.check(err)
+	c.check(c.purge(t.Context()))
+	c.awaitRecovery()
+	for i, log := range c.logs {
+		if text := log.String(); strings.Contains(text, "cannot go on") || strings.Contains(text, "replicas wait") {
+			t.Errorf("N%d has run out of space", i)
+		}
+	}
+}
+
+func sumFiles(dir string) (bytes int64) {
+	_ = filepath.Walk(dir, func(_ string, info os.FileInfo, err error) error {
+		if err == nil { // files come and go
+			bytes += info.Size()
+		}
+		return nil
+	})
+	return bytes
+}

@@ -1,0 +1,211 @@
+package jetstream_test
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// awaitReplicas returns the servers that have a stream, its leader first, once there are so many and all are current.
+func (s *sharedCluster) awaitReplicas(nc *nats.Conn, name string, replicas int) (servers []int) {
+	s.t.Helper()
+	s.await("the replicas of "+name, func() error {
+		c := s.call(nc, "STREAM.INFO."+name, "").Cluster
+		if c == nil || c.Leader == "" || c.Desired != nil || len(c.Replicas) != replicas-1 {
+			return fmt.Errorf("%+v", c)
+		}
+		servers = []int{int(c.Leader[1] - '1')}
+		for _, r := range c.Replicas {
+			if servers = append(servers, int(r.Name[1]-'1')); !r.Current {
+				return errors.New(r.Name + " is not current")
+			}
+		}
+		return nil
+	})
+	return servers
+}
+
+// A replica that is dropped while its server is away leaves nothing there, so a message that is erased
+// meanwhile is in no file. [J-14]
+func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
+	const secret = "what was erased"
+	update := func(s *sharedCluster, nc *nats.Conn, replicas int) {
+		s.expectCode(nc, "STREAM.UPDATE.S", fmt.Sprintf(`{"name":"S","num_replicas":%d}`, replicas), 0)
+	}
+	erase := func(s *sharedCluster, nc *nats.Conn) { s.expectCode(nc, "STREAM.MSG.DELETE.S", `{"seq":1}`, 0) }
+	for name, x := range map[string]struct {
+		far, replicas int
+		drop          func(s *sharedCluster, nc *nats.Conn)
+	}{
+		"scaled down": {0, 3, func(s *sharedCluster, nc *nats.Conn) {
+			update(s, nc, 1)
+			s.awaitReplicas(nc, "S", 1)
+			erase(s, nc)
+		}},
+		"survivor of two": {0, 2, func(s *sharedCluster, nc *nats.Conn) {
+			s.await("no leader", func() error {
+				if c := s.call(nc, "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "" {
+					return fmt.Errorf("%+v", c)
+				}
+				return nil
+			})
+			update(s, nc, 1)
+			s.awaitReplicas(nc, "S", 1)
+			erase(s, nc)
+		}},
+		"moved to another cluster": {3, 3, func(s *sharedCluster, nc *nats.Conn) {
+			s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"cluster":"FAR"}}`, 0)
+			s.awaitReplicas(nc, "S", 3)
+			erase(s, nc)
+		}},
+		"deleted, and its name used again": {0, 3, func(s *sharedCluster, nc *nats.Conn) {
+			erase(s, nc)
+			for range 2 {
+				s.expectCode(nc, "STREAM.DELETE.S", "", 0)
+				s.expectCode(nc, "STREAM.CREATE.S", `{"name":"S"}`, 0)
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSharing(t, 3+x.far, x.far)
+			s.expectCode(s.conns[0], "STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","num_replicas":%d}`, x.replicas), 0)
+			s.awaitReplicas(s.conns[0], "S", x.replicas)
+			must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "S", []byte(secret)))
+			away := slices.Max(s.awaitReplicas(s.conns[0], "S", x.replicas)) // the others connect to the first server
+			harness.Until(t, "the replica has the message", func() bool { return holds(s.folder(away, "S"), secret) })
+			s.stop(away)
+			x.drop(s, s.conns[0])
+			s.start(away)
+			harness.Within(t, 45*time.Second, "the message is in no file", func() bool { return !holds(s.dirs[away], secret) })
+		})
+	}
+}
+
+// quarantineCopy puts a copy of a stream's directory aside, as the server does with a replica that it cannot use.
+func quarantineCopy(t *testing.T, from, to string) (aside string) {
+	t.Helper()
+	check(t, os.CopyFS(to+"-", os.DirFS(from)))
+	aside = must[string](t)(layout.SetAside(vfs.OS{}, to+"-"))
+	named := to + strings.TrimPrefix(aside, to+"-")
+	check(t, os.Rename(aside, named))
+	return named
+}
+
+func isGone(name string) bool {
+	_, err := os.Stat(name)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// A quarantined directory stays until its stream is deleted, or its account is purged. [JC-63]
+func TestQuarantineEndsWithItsStream(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	for _, name := range []string{"S", "T"} {
+		s.expectCode(s.conns[0], "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":3}`, name), 0)
+		s.awaitReplicas(s.conns[0], name, 3)
+	}
+	s.stop(2)
+	ofS, ofT := quarantineCopy(t, s.folder(2, "S"), s.folder(2, "S")), quarantineCopy(t, s.folder(2, "T"), s.folder(2, "T"))
+	unknown := quarantineCopy(t, s.folder(2, "S"), s.folder(2, "S")) // of a stream that the meta group has never known
+	former := s.metaOf(2, "S").StreamMeta
+	former.Created = former.Created.Add(-time.Hour)
+	check(t, layout.WriteStream(vfs.OS{}, unknown, former, ""))
+	s.start(2)
+	s.expectCode(s.conns[0], "STREAM.DELETE.S", "", 0)
+	harness.Until(t, "what was quarantined of S is gone", func() bool { return isGone(ofS) && isGone(s.folder(2, "S")) })
+	if isGone(ofT) || isGone(unknown) {
+		t.Fatal("a directory is gone whose stream was not deleted")
+	}
+	s.stop(2)
+	s.expectCode(s.system(0), "ACCOUNT.PURGE.A", "", 0)
+	s.start(2)
+	harness.Until(t, "all that was quarantined is gone", func() bool { return isGone(ofT) && isGone(unknown) })
+}
+
+func configOfAccounts(dir string, accounts ...string) string {
+	text := fmt.Sprintf("jetstream { store_dir: %q }\nsystem_account: SYS\naccounts {\nSYS { users: [{user: sys, password: sys}] }\n", dir)
+	for _, name := range accounts {
+		text += fmt.Sprintf("%s { jetstream: enabled, users: [{user: %[1]s, password: x}] }\n", name)
+	}
+	return text + "}\n"
+}
+
+// A reload that removes an account closes its streams and keeps their files. They work again when it is
+// back, and a purge leaves no file of it. [JC-63]
+func TestAccountRemovedByReload(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	srv := harness.StartEmbedded(t, configOfAccounts(dir, "A", "B"))
+	s := &sharedCluster{t: t, servers: []harness.Server{srv}, dirs: []string{dir}}
+	js := must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv, nats.UserInfo("A", "x"))))
+	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+	must[jetstream.Consumer](t)(js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "C"}))
+	must[*jetstream.PubAck](t)(js.Publish(t.Context(), "S", []byte("kept")))
+
+	srv.Reload(t, configOfAccounts(dir, "B"))
+	if n := s.readJsz(0).Streams; n != 0 {
+		t.Fatalf("%d streams are open", n)
+	}
+	srv.Reload(t, configOfAccounts(dir, "A", "B"))
+	js = must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv, nats.UserInfo("A", "x"))))
+	c := must[jetstream.Consumer](t)(js.Consumer(t.Context(), "S", "C"))
+	if m := must[jetstream.Msg](t)(c.Next()); string(m.Data()) != "kept" {
+		t.Errorf("the message is %q", m.Data())
+	}
+	if ack := must[*jetstream.PubAck](t)(js.Publish(t.Context(), "S", nil)); ack.Sequence != 2 {
+		t.Errorf("the next sequence is %d", ack.Sequence)
+	}
+
+	srv.Reload(t, configOfAccounts(dir, "B"))
+	quarantineCopy(t, s.folder(0, "S"), s.folder(0, "S"))
+	check(t, metafile.Write(vfs.OS{}, filepath.Join(dir, "readers"), "A", []byte(`[{"stream":"O","name":"reader"}]`)))
+	s.expectCode(s.system(0), "ACCOUNT.PURGE.A", "", 0)
+	for _, name := range []string{"jetstream/A", "readers/A.meta"} {
+		if !isGone(filepath.Join(dir, name)) {
+			t.Errorf("%s is left", name)
+		}
+	}
+}
+
+// A changed compression applies to the next message, on every replica. [J-77]
+func TestCompressionChangesAtOnce(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	s.expectCode(s.conns[0], "STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, 0)
+	s.awaitReplicas(s.conns[0], "S", 3)
+	for _, compression := range []string{"s2", "none"} {
+		s.expectCode(s.conns[0], "STREAM.UPDATE.S", fmt.Sprintf(`{"name":"S","num_replicas":3,"compression":%q}`, compression), 0)
+		for _, leader := range []string{"first", "next"} {
+			text := strings.Repeat(compression+leader, 1000)
+			for _, payload := range []string{text, "behind " + compression + leader} {
+				s.await("a publish", func() error {
+					_, err := s.clients[0].Publish(t.Context(), "S", []byte(payload))
+					return err
+				})
+			}
+			for i := range s.dirs {
+				harness.Until(t, "the replica has the messages", func() bool { return holds(s.folder(i, "S"), "behind "+compression+leader) })
+				if plain := holds(s.folder(i, "S"), text); plain != (compression == "none") {
+					t.Errorf("with %s and the %s leader, N%d has the plain text: %v", compression, leader, i+1, plain)
+				}
+			}
+			s.expectCode(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "", 0)
+			s.awaitReplicas(s.conns[0], "S", 3)
+		}
+	}
+}
