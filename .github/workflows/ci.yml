@@ -8,7 +8,6 @@ permissions:
   contents: read
 env:
   MIDGE_REQUIRE_TOOLS: "1"
-  PLATFORMS: linux/amd64
 jobs:
   target:
     name: ${{ matrix.target }}

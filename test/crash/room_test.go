@@ -112,7 +112,9 @@ func TestBatchTooLargeForCopies(t *testing.T) {
 	}
 	for messages, want := range map[int]string{40: "atomic publish batch is too large: 24", 24: `"count":24`} {
 		harness.Within(t, 2*time.Minute, fmt.Sprintf("a batch of %d MB gets %s", messages, want), func() bool {
-			return strings.Contains(publishBatch(nuid.Next(), messages), want) // on a busy machine the leader may change meanwhile
+			answer := publishBatch(nuid.Next(), messages)
+			t.Logf("%d MB: %s", messages, answer)
+			return strings.Contains(answer, want) // on a busy machine the leader may change meanwhile
 		})
 	}
 	x.whole()
