@@ -18,7 +18,7 @@ func Range(n int) (from, to uint64) {
 		n = other
 	}
 	if testing.Short() {
-		n /= 10
+		n = max(n/10, 1)
 	}
 	from, _ = strconv.ParseUint(os.Getenv("MIDGE_CRASH_FROM"), 10, 64) // 0 without it
 	return from, from + uint64(n)

@@ -90,6 +90,7 @@ func (c *streamCluster) addStream(acc key, name string) nats.JetStreamContext {
 // A server that has a replica opens it at its start, and needs the account's token for that before
 // any client has connected.
 func TestRestartWithAReplicatedStream(t *testing.T) {
+	t.Parallel()
 	r := newRealm(t)
 	c := startStreamCluster(t, r, r.app)
 	if _, err := c.addStream(r.app, "ORDERS").Publish("ORDERS", []byte("one")); err != nil {
@@ -110,6 +111,7 @@ func TestRestartWithAReplicatedStream(t *testing.T) {
 // An account is deleted, and its streams are not. A server that restarts becomes healthy, names them, and
 // serves other accounts. Purging the account removes its files from all servers.
 func TestStreamsOfADeletedAccount(t *testing.T) {
+	t.Parallel()
 	r := newRealm(t)
 	gone := newKey(t, nkeys.CreateAccount)
 	c := startStreamCluster(t, r, r.app, gone)
