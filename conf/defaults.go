@@ -25,6 +25,9 @@ const (
 	DefaultReconnectErrorReports = 1
 )
 
+// defaultResolverInterval is how often a full resolver compares its tokens with other servers'.
+const defaultResolverInterval = time.Minute
+
 // SetDefaults replaces zeros by the defaults.
 func (o *Options) SetDefaults() {
 	if o.JetStream && !o.hasOperators() {
@@ -45,6 +48,9 @@ func (o *Options) SetDefaults() {
 	}
 	def(&o.AuthTimeout, DefaultAuthTimeout)
 	o.setLinkDefaults()
+	if r := o.Resolver; r != nil && r.Type == "full" {
+		def(&r.Interval, defaultResolverInterval)
+	}
 	def(&o.MaxClosedClients, DefaultMaxClosed)
 	def(&o.LameDuckDuration, DefaultLameDuckDuration)
 	def(&o.LameDuckGracePeriod, DefaultLameDuckGracePeriod)

@@ -107,14 +107,14 @@ func (o *Options) hasUser(name string) bool {
 		slices.ContainsFunc(o.Nkeys, func(u *NkeyUser) bool { return u.Nkey == name })
 }
 
-// keepResolver refuses another source of accounts, and other rules for deleting them. Its
-// error shows no values: a URL may hold a password.
+// keepResolver refuses any change of the resolver but its preloaded tokens. Its error shows no
+// values: a URL may hold a password.
 func keepResolver(old, next *Options) error {
 	if old.Resolver == nil || next.Resolver == nil || !next.hasOperators() {
 		return nil
 	}
 	for _, name := range changed(reflect.ValueOf(*old.Resolver), reflect.ValueOf(*next.Resolver)) {
-		if slices.Contains([]string{"Type", "URL", "Dir", "AllowDelete", "HardDelete"}, name) {
+		if name != "Preload" {
 			return fmt.Errorf("config reload not supported for Resolver: %s has changed", name)
 		}
 	}

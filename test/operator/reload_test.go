@@ -56,9 +56,20 @@ func TestResolverStaysAtReload(t *testing.T) {
 		{`URL("http://127.0.0.1/a")`, `URL("http://127.0.0.1/b")`},
 		{"{ type: full, dir: a }", "{ type: full, dir: b }"},
 		{"{ type: full, dir: a, allow_delete: true }", "{ type: full, dir: a }"},
+		{"{ type: full, dir: a, limit: 10 }", "{ type: full, dir: a, limit: 20 }"},
+		{`{ type: cache, dir: a, ttl: "1m" }`, "{ type: cache, dir: a }"},
 	} {
 		if _, err := conf.Diff(options(c[0]), options(c[1])); err == nil || !strings.Contains(err.Error(), "not supported for Resolver") {
 			t.Errorf("from %s to %s: %v", c[0], c[1], err)
 		}
 	}
+}
+
+// The default interval of a full resolver is not taken for a change. [C-18]
+func TestReloadWithFullResolver(t *testing.T) {
+	t.Parallel()
+	config := newRealm(t).config(t, fmt.Sprintf("{ type: full, dir: %q }", t.TempDir()))
+	srv := harness.StartEmbedded(t, config)
+	srv.Reload(t, config+"\nping_max: 7")
+	harness.Until(t, "the reload is applied", func() bool { return strings.Contains(srv.Log(), "Reloaded: ping_max = 7") })
 }
