@@ -51,6 +51,7 @@ func (o *Options) ineffective() *findings {
 	f.warn(mqtt || o.MQTT.Port != 0, "mqtt", "midge does not speak MQTT")
 	f.warn(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
 		`without "key", streams are stored unencrypted`)
+	f.warn(o.JetStream && o.JetStreamOldKey != "" && o.JetStreamKey == "", "jetstream.prev_key", `without "key", encrypted streams are not opened`)
 	f.warn(o.RoutesStr != "" && len(o.Routes) == 0, "RoutesStr", "set Routes, for example with RoutesFromStr")
 	return f
 }

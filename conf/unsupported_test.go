@@ -50,6 +50,8 @@ var verdicts = []struct {
 	{`jetstream { @key: "" }`, isRefused},
 	{`jetstream { @cipher: aes }`, isWarned},
 	{`jetstream { key: k, @cipher: aes }`, isSilent},
+	{`jetstream { @prev_key: old }`, isWarned},
+	{`jetstream { key: k, @prev_key: old }`, isSilent},
 	{`jetstream { @extension_hint: will_extend }`, isRefused},
 	{`jetstream { @extension_hint: no_extend }`, isNoted},
 	{`jetstream { @no_extend: true }`, isNoted},
