@@ -31,7 +31,7 @@ func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (b
 		// This server chose the other. In a cluster, a response may take another link than its request.
 		c.conn.SetRelaysAPI()
 	}
-	if _, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok {
+	if to, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok && to == "" {
 		return nil, nil
 	}
 	switch {

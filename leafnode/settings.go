@@ -35,7 +35,7 @@ type Settings struct {
 	WriteDeadline  time.Duration
 	Remotes        []*Remote
 	// DefaultDomains are the accounts that use the streams of another domain
-	// as their own.
+	// as their own. For those with an empty domain, the JetStream API crosses connections as it is.
 	DefaultDomains map[string]string
 }
 

@@ -47,7 +47,7 @@ func (s *Server) compileAccounts(opts *Options) (*setup, error) {
 		cluster = s.routes.Name()
 	}
 	var err error
-	if global.mappings, err = compileMappings(domainMappings(opts, core.GlobalAccount), opts.Mappings, cluster); err != nil {
+	if global.mappings, err = compileMappings(s.configuredAPIMappings(opts, core.GlobalAccount), opts.Mappings, cluster); err != nil {
 		return nil, err
 	}
 	st.accounts = append(st.accounts, global)
@@ -62,7 +62,7 @@ func (s *Server) compileAccounts(opts *Options) (*setup, error) {
 		}
 	}
 	for _, a := range opts.Accounts {
-		as, err := s.buildAccount(a, cluster, domainMappings(opts, a.Name))
+		as, err := s.buildAccount(a, cluster, s.configuredAPIMappings(opts, a.Name))
 		if err != nil {
 			return nil, fmt.Errorf("account %q: %w", a.Name, err)
 		}
