@@ -1,0 +1,120 @@
+package conf
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// referencePage is the configuration reference, which the tests in reference_test.go hold against the decoder.
+const referencePage = "../docs/reference/configuration.md"
+
+// reference is the page as data.
+type reference struct {
+	blocks   map[string][]option // by the anchor of their heading
+	examples []string            // the fenced configuration files
+}
+
+// option is one row of a table.
+type option struct {
+	names                              []string // the usual one, then its aliases
+	typ, def, reload, meaning, example string
+}
+
+var (
+	codeSpan  = regexp.MustCompile("`([^`]+)`")
+	blockLink = regexp.MustCompile(`\]\(#([^)]+)\)`)
+	confFence = regexp.MustCompile("(?s)```conf\n(.*?)```")
+)
+
+func readReference(t *testing.T) *reference {
+	t.Helper()
+	data, err := os.ReadFile(referencePage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, anchor := &reference{blocks: map[string][]option{}}, ""
+	for line := range strings.Lines(string(data)) {
+		if heading, ok := strings.CutPrefix(line, "## "); ok {
+			anchor = strings.ToLower(strings.Join(strings.Fields(heading), "-"))
+		}
+		if !strings.HasPrefix(line, "| `") {
+			continue
+		}
+		cells := strings.Split(line, "|")
+		if len(cells) != 8 {
+			t.Fatalf("not a row of six cells: %s", line)
+		}
+		cell := func(i int) string { return strings.TrimSpace(cells[i]) }
+		o := option{typ: cell(2), def: cell(3), reload: cell(4), meaning: cell(5), example: strings.Trim(cell(6), "`")}
+		for _, m := range codeSpan.FindAllStringSubmatch(cell(1), -1) {
+			o.names = append(o.names, m[1])
+		}
+		r.blocks[anchor] = append(r.blocks[anchor], o)
+	}
+	for _, m := range confFence.FindAllStringSubmatch(string(data), -1) {
+		r.examples = append(r.examples, m[1])
+	}
+	return r
+}
+
+// shapes are the ways in which an option holds blocks, by the words that its type begins with.
+var shapes = map[string]string{"": "{ %s }", "list of": "[{ %s }]", "map of": "{ name { %s } }"}
+
+// block returns the anchor of the block that the option holds, "" if none, and its shape.
+func (o option) block() (anchor, shape string) {
+	m := blockLink.FindStringSubmatch(o.typ)
+	if m == nil {
+		return "", ""
+	}
+	for words, shape := range shapes {
+		if words != "" && strings.HasPrefix(o.typ, words) {
+			return m[1], shape
+		}
+	}
+	return m[1], shapes[""]
+}
+
+// verdict returns the bold words that the description of an option that is not applied begins with.
+func (o option) verdict() string {
+	rest, ok := strings.CutPrefix(o.meaning, "**")
+	if !ok {
+		return ""
+	}
+	words, _, _ := strings.Cut(rest, "**")
+	return strings.TrimSuffix(words, ".")
+}
+
+// literalDefault returns the default if it is a value, and not a description or another option's name.
+func (o option) literalDefault() (value string, ok bool) {
+	m := codeSpan.FindStringSubmatch(o.def)
+	if m == nil || m[0] != o.def || o.def == "`default_permissions`" || o.def == "`request_queue_limit`" {
+		return "", false
+	}
+	return m[1], true
+}
+
+// surrounding is a configuration file with %s where options go.
+type surrounding string
+
+func (s surrounding) with(text string) string { return strings.Replace(string(s), "%s", text, 1) }
+
+// inside returns the surrounding of the block that an option holds.
+func (s surrounding) inside(name, shape string) surrounding {
+	return surrounding(s.with(name + ": " + shape))
+}
+
+// walk visits the top level and every block below it, at each place where it may stand.
+func (r *reference) walk(visit func(anchor string, at surrounding)) {
+	var descend func(anchor string, at surrounding)
+	descend = func(anchor string, at surrounding) {
+		visit(anchor, at)
+		for _, o := range r.blocks[anchor] {
+			if below, shape := o.block(); below != "" {
+				descend(below, at.inside(o.names[0], shape))
+			}
+		}
+	}
+	descend("top-level", "%s")
+}

@@ -1,0 +1,150 @@
+package conf
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+)
+
+// Parts of surroundings.
+const (
+	operatorMode = "operator: $OPERATOR_JWT\n"
+	shopAccount  = `SHOP { exports: [{ stream: "orders.>" }, { service: "stock.*" }] }`
+	otherCert    = "cert_file: other.pem, key_file: server.key\n"
+)
+
+// surroundings has the other options that the examples of a section, or of one "section/option", need.
+// All other examples stand alone, in the first place where the page allows their block.
+var surroundings = map[string]surrounding{
+	"top-level/resolver":         operatorMode + "%s",
+	"top-level/resolver_preload": operatorMode + "resolver: MEMORY\n%s",
+
+	"tls/cert_file":                        "tls { " + otherCert + "%s }",
+	"tls/key_file":                         "tls { cert_file: server.pem, key_file: server.key\n%s }",
+	"tls/verify_cert_and_check_known_urls": "cluster { tls { %s } }",
+	"certificate":                          "tls { certs: [{ " + otherCert + "%s }] }",
+	"ocsp_peer":                            "tls { ocsp_peer { verify: false\n%s } }",
+	"proxy_protocol":                       "proxy_protocol { trusted: \"::1\"\n%s }",
+	"trusted-proxy":                        "proxies { trusted: [{ key: $OTHER_USER_KEY\n%s }] }",
+
+	"auth_callout":        "authorization { auth_callout { issuer: $OTHER_ACCOUNT_KEY, auth_users: other\n%s } }",
+	"user":                "authorization { users: [{ user: other\n%s }] }",
+	"user/nkey":           "authorization { users: [{ nkey: $OTHER_USER_KEY\n%s }] }",
+	"permissions":         "authorization { users: [{ user: other, permissions { %s } }] }",
+	"subject-permission":  "authorization { users: [{ user: other, permissions { publish { %s } } }] }",
+	"allow_responses":     "authorization { users: [{ user: other, permissions { allow_responses { %s } } }] }",
+	"account":             "accounts { " + shopAccount + ", APP { %s } }",
+	"export":              "accounts { SHOP {}, APP { exports: [{ service: \"other.*\"\n%s }] } }",
+	"export/stream":       "accounts { APP { exports: [{ %s }] } }",
+	"latency":             "accounts { APP { exports: [{ service: s, latency { subject: other\n%s } }] } }",
+	"import":              "accounts { " + shopAccount + ", APP { imports: [{ stream { account: SHOP, subject: \"orders.x.>\" }\n%s }] } }",
+	"import/service":      "accounts { " + shopAccount + ", APP { imports: [{ %s }] } }",
+	"import/share":        "accounts { " + shopAccount + ", APP { imports: [{ service { account: SHOP, subject: stock.x }\n%s }] } }",
+	"import-source":       "accounts { " + shopAccount + ", B { exports: [{ stream: \">\" }] }, APP { imports: [{ stream { account: B, subject: orders.x\n%s } }] } }",
+	"mapping-destination": "mappings { orders.new { destination: other, weight: 50\n%s } }",
+	"msg_trace":           "accounts { APP { msg_trace { dest: other\n%s } } }",
+
+	"resolver":             operatorMode + "resolver { type: full, dir: other\n%s }",
+	"resolver/hard_delete": operatorMode + "resolver { type: full, dir: other, allow_delete: true\n%s }",
+	"resolver/ttl":         operatorMode + "resolver { type: cache, dir: other\n%s }",
+
+	"cluster":                               "cluster { port: 1\n%s }",
+	"route-and-gateway-authorization":       "cluster { port: 1, authorization { user: other\n%s } }",
+	"route-and-gateway-authorization/users": "cluster { port: 1, authorization { %s } }",
+	"route-and-gateway-user":                "cluster { authorization { users: [{ user: other, password: other\n%s }] } }",
+	"gateway":                               "gateway { port: 1\n%s }",
+	"leafnodes":                             "leafnodes { port: 1\n%s }",
+	"leafnode-authorization":                "leafnodes { port: 1, authorization { %s } }",
+	"leafnode-user":                         "leafnodes { authorization { users: [{ user: other\n%s }] } }",
+
+	"jetstream/max_memory_store": "jetstream { max_memory_store: 1\n%s }",
+	"jetstream/max_file_store":   "jetstream { max_file_store: 1\n%s }",
+	"trace":                      "jetstream: true, trace { %s }",
+	"otlp-tls":                   "trace { otlp { tls { cert_file: other, key_file: other\n%s } } }",
+}
+
+// defaultsElsewhere has the options that stay zero in Options, with the constant from which their default
+// comes. It is empty where no constant holds it.
+var defaultsElsewhere = map[string]string{
+	"top-level/write_timeout": "", "cluster/write_timeout": "", "gateway/write_timeout": "", "leafnodes/write_timeout": "",
+	"cluster/compression": "", "leafnodes/compression": "", "leafnode-remote/compression": "",
+	"jetstream/sync_interval": "", "jetstream/cipher": "", "otlp/compression": "",
+
+	"ocsp_peer/ca_timeout":                       "conf.DefaultOCSPTimeout",
+	"ocsp_peer/cache_ttl_when_next_update_unset": "conf.DefaultOCSPTTL",
+	"ocsp_cache/local_store":                     "conf.DefaultOCSPCacheDir",
+	"ocsp_cache/save_interval":                   "conf.DefaultOCSPSaveInterval",
+	"tls/timeout":                                "conf.DefaultTLSTimeout",
+	"allow_responses/max":                        "internal/access.DefaultResponses",
+	"allow_responses/expires":                    "internal/access.DefaultResponseExpires",
+	"export/response_threshold":                  "core.defaultThreshold",
+	"resolver/timeout":                           "internal/operator.DefaultTimeout",
+	"resolver/ttl":                               "server.cacheTTL",
+	"leafnodes/reconnect":                        "leafnode.defaultReconnect",
+	"leafnodes/dial_timeout":                     "leafnode.defaultDial",
+	"leafnode-remote/first_info_timeout":         "leafnode.defaultFirstInfo",
+	"leafnode-proxy/timeout":                     "leafnode.defaultProxy",
+	"jetstream/max_buffered_msgs":                "jetstream.defaultMaxBufferedMsgs",
+	"jetstream/max_buffered_size":                "jetstream.defaultMaxBufferedBytes",
+	"jetstream/request_queue_limit":              "jetstream.defaultMaxCalls",
+	"jetstream-limits/default_max_consumers":     "jetstream/api.defaultMaxConsumers",
+	"batch-limits/max_msgs":                      "jetstream/api.defaultBatchMsgs",
+	"batch-limits/max_inflight_per_stream":       "jetstream/api.defaultBatchPerStream",
+	"batch-limits/max_inflight_total":            "jetstream/api.defaultBatchTotal",
+	"batch-limits/timeout":                       "jetstream/api.defaultBatchTimeout",
+	"websocket/handshake_timeout":                "server.webHandshake",
+	"otlp/url":                                   "internal/otlp.defaultURL",
+	"otlp/timeout":                               "internal/otlp.defaultTimeout",
+	"otlp/limit":                                 "internal/otlp.defaultLimit",
+	"otlp/interval":                              "internal/otlp.defaultInterval",
+	"otlp/batch":                                 "internal/otlp.defaultBatch",
+	"otlp/queue":                                 "internal/otlp.defaultQueue",
+}
+
+// provideExampleFiles changes to a directory with the files that the examples name, and sets their variables.
+func provideExampleFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeCertificates(t)
+	operator, account, user := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
+	public := func(k nkeys.KeyPair) string { return must(k.PublicKey()) }
+	for name, value := range map[string]string{
+		"PASSWORD": "new secret", "OLD_PASSWORD": "old secret", "KEY_SHA256": strings.Repeat("ab", 32),
+		"OPERATOR_KEY": public(operator), "ACCOUNT_KEY": public(account), "USER_KEY": public(user),
+		"OTHER_ACCOUNT_KEY": public(must(nkeys.CreateAccount())), "OTHER_USER_KEY": public(must(nkeys.CreateUser())),
+		"CURVE_KEY": public(must(nkeys.CreateCurveKeys())), "USER_SEED": string(must(user.Seed())),
+		"OPERATOR_JWT": must(jwt.NewOperatorClaims(public(operator)).Encode(operator)),
+		"ACCOUNT_JWT":  must(jwt.NewAccountClaims(public(account)).Encode(operator)),
+		"USER_JWT":     must(jwt.NewUserClaims(public(user)).Encode(account)),
+	} {
+		t.Setenv(name, `"`+value+`"`)
+	}
+}
+
+// writeCertificates writes three certificates for one key.
+func writeCertificates(t *testing.T) {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	write := func(name, kind string, der []byte) {
+		if err := os.WriteFile(name, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("server.key", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key)))
+	for _, name := range []string{"server.pem", "other.pem", "ca.pem"} {
+		template := &x509.Certificate{DNSNames: []string{name}}
+		write(name, "CERTIFICATE", must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)))
+	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
