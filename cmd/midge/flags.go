@@ -186,9 +186,11 @@ func (v flagValues) isSet(name string) bool {
 func (v flagValues) addEnvironment(getenv func(string) string) error {
 	for _, g := range serverFlags {
 		for _, f := range g.flags {
-			_, given := v[f.names[0]]
+			if _, given := v[f.names[0]]; given || f.action {
+				continue
+			}
 			s := getenv(f.env())
-			if given || f.action || s == "" {
+			if s == "" {
 				continue
 			}
 			if f.kind == intFlag && strings.Contains(s, "://") {
