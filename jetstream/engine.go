@@ -39,6 +39,8 @@ type Engine struct {
 
 	takeover *takeover.Startup // of what a nats-server has stored
 
+	capacity atomic.Pointer[Capacity] // in place of the same fields of opts
+
 	// Used by all tenants together, by storage type, in bytes.
 	memory, disk atomic.Int64
 	// Held by all restores together while they read their archives.
@@ -96,6 +98,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.Originals, Free: opts.Free, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
+	e.SetCapacity(Capacity{MaxMemory: opts.MaxMemory, MaxStore: opts.MaxStore, Tags: opts.Tags})
 	e.reserve = e.newReserve()
 	e.opts.FS, e.files.FS = &e.files, e.reserve.FS()
 	e.standby = e.newStandby()
@@ -319,10 +322,11 @@ func (e *Engine) tenantList() []*tenant {
 
 // isFull reports whether the server has no room for size bytes more.
 func (e *Engine) isFull(s api.Storage, size int64) bool {
+	c := e.capacity.Load()
 	if s == api.MemoryStorage {
-		return e.opts.MaxMemory > 0 && e.memory.Load()+size > e.opts.MaxMemory
+		return c.MaxMemory > 0 && e.memory.Load()+size > c.MaxMemory
 	}
-	return e.opts.MaxStore > 0 && e.disk.Load()+size > e.opts.MaxStore || e.reserve.IsFull()
+	return c.MaxStore > 0 && e.disk.Load()+size > c.MaxStore || e.reserve.IsFull()
 }
 
 // dir returns where the accounts' folders are.

@@ -28,9 +28,9 @@ func (e *Engine) stats() api.ServerStats {
 
 // config returns the server's configuration.
 func (e *Engine) config() api.ServerConfig {
-	o := &e.opts
+	o, c := &e.opts, e.Capacity()
 	return api.ServerConfig{
-		MaxMemory: o.MaxMemory, MaxStore: o.MaxStore, StoreDir: e.dir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
+		MaxMemory: c.MaxMemory, MaxStore: c.MaxStore, StoreDir: e.dir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
 		Domain: o.Domain, UniqueTag: o.UniqueTag, CompressOK: true, Strict: o.Strict,
 	}
 }

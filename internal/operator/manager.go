@@ -11,6 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/resolver"
+	"github.com/midge-nats/midge/internal/subject"
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 	"golang.org/x/sync/singleflight"
@@ -27,6 +28,8 @@ type Config struct {
 	// Streams is called with an account's JetStream limits, nil if it may store nothing,
 	// whenever its claims are applied. It may be nil itself.
 	Streams func(acc *core.Account, limits *jwt.OperatorLimits)
+	// Mappings returns the mappings that an account has before its own. It may be nil.
+	Mappings func(id string, hasJetStream bool) []subject.Mapping
 	// Cluster is the name of this server's cluster, for mappings.
 	Cluster func() string
 	// System is the public key of the system account, "" without one.

@@ -1,0 +1,13 @@
+package jetstream
+
+// Capacity is the part of Options that a reload may change.
+type Capacity struct {
+	MaxMemory, MaxStore int64    // bytes
+	Tags                []string // for placement
+}
+
+// Capacity returns the limits and tags that are in force.
+func (e *Engine) Capacity() Capacity { return *e.capacity.Load() }
+
+// SetCapacity replaces the limits and tags. Other servers learn of them with this one's next announcement.
+func (e *Engine) SetCapacity(c Capacity) { e.capacity.Store(&c) }
