@@ -66,8 +66,9 @@ type Conn struct {
 
 	ping pinger
 
-	mappedReplies gatewayreply.Replies           // of other clusters
-	requestTimes  atomic.Pointer[measured.Times] // nil until another server measures a request
+	mappedReplies gatewayreply.Replies             // of other clusters
+	requestTimes  atomic.Pointer[measured.Times]   // nil until another server measures a request
+	written       atomic.Pointer[writtenPositions] // nil until a write to a stream is acknowledged
 
 	// replies are guarded by outbound.mu and recorded before the message can leave, so
 	// that no response arrives before its permission.

@@ -34,6 +34,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		if prefix := m.Account.privatePrefix(m.Subject); prefix != "" {
 			return p.publishPrivate(m, prefix)
 		}
+		p.markRead(m)
 	}
 	r := p.match(m.Account, m.Subject)
 	first, served := len(p.links), len(p.servedQueues)

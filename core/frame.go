@@ -20,7 +20,7 @@ func (p *Publisher) Push() *Msg {
 	m.Reply, m.Deliver, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
 	m.HdrLen, m.QueuesOnly, m.From, m.ToGateways, m.Trace = 0, false, p.kind, false, nil
 	m.importedBy, m.firstImport, m.request, m.traceDest, m.imported = nil, nil, nil, "", false
-	m.intent = intentPeer
+	m.marks = marks{}
 	return m
 }
 

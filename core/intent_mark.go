@@ -20,7 +20,7 @@ func (c *Conn) SetRemoteIntents(reads bool) { c.remoteIntents.Store(reads) }
 
 // markIntent adds the mark of m's intent to the target's queue groups, if it needs one.
 func (t *linkTarget) markIntent(m *Msg) {
-	if m.intent == IntentServer {
+	if m.intent == intentPeer || m.intent == IntentServer {
 		return
 	}
 	for _, prefix := range unmarked {
@@ -31,11 +31,20 @@ func (t *linkTarget) markIntent(m *Msg) {
 	t.addQueue(intentMarks[m.intent])
 }
 
-// SetQueues sets the queue groups that another server has named for a message, and the intent that
-// one of the names may mark.
-func (m *Msg) SetQueues(names [][]byte) {
+// SetQueues sets the queue groups that another server has named for a message, and the intent and
+// position that the names may mark. The message has its account and subject.
+func (p *Publisher) SetQueues(m *Msg, names [][]byte) {
 	m.Queues, m.QueuesOnly = names, true
-	for _, name := range names {
+	if len(names) > 0 {
+		p.readMarks(m)
+	}
+}
+
+func (p *Publisher) readMarks(m *Msg) {
+	for _, name := range m.Queues {
+		if isPositionMark(name) {
+			p.readPosition(m, name)
+		}
 		for intent := IntentOutput; intent < IntentServer && name[0] == '$'; intent++ {
 			if string(name) == intentMarks[intent] {
 				m.intent = intent

@@ -140,6 +140,9 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	if c.maxSubs > 0 && len(c.subs) >= c.maxSubs {
 		return protocol.ErrMaxSubscriptions
 	}
+	if isPositionMark(queue) {
+		return protocol.ErrInvalidSubject
+	}
 	if _, used := c.subs[string(sid)]; used {
 		return nil
 	}

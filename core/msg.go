@@ -38,7 +38,8 @@ type Msg struct {
 	// Trace is nil unless this message is traced.
 	Trace *trace.Recorder
 
-	intent Intent // limits the reserved subjects that the message reaches
+	marks
+	position Position // if role says so
 
 	// Set by imports: the import that pushed the frame, the first one of a chain
 	// with the original message, the trace destination if it is not the recorder's,
@@ -49,6 +50,12 @@ type Msg struct {
 	imported                bool
 
 	frameMemory
+}
+
+// marks are what other servers are told about a message beside its bytes. Most messages have none.
+type marks struct {
+	intent Intent // limits the reserved subjects that the message reaches
+	role   positionRole
 }
 
 // frameMemory holds the buffers that a frame reuses for its next message.

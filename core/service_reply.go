@@ -87,6 +87,10 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 			goesOn = false
 			p.Drop(n, drops.SubjectTooLong, nil)
 		}
+		if goesOn && m.role == positionWritten {
+			n.role, n.position = m.role, m.position
+			p.NoteWritten(n)
+		}
 		delivered = goesOn && copyAnswer(n, m) && p.Publish(n)
 	}
 	p.popImport(n)

@@ -195,7 +195,7 @@ func (p *Publisher) pushCopy(m *Msg) *Msg {
 	n := p.Push()
 	if n != nil {
 		n.Account, n.Subject, n.Reply, n.Deliver, n.From, n.Origin = m.Account, m.Subject, m.Reply, m.Deliver, m.From, m.Origin
-		n.intent = m.intent
+		n.marks, n.position = m.marks, m.position
 	}
 	return n
 }
@@ -246,8 +246,9 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	if len(m.Deliver) > 0 {
 		reply = p.replyWithDeliver(reply, m.Deliver)
 	}
-	if m.intent != intentPeer && c.remoteIntents.Load() {
+	if m.marks != (marks{}) && c.remoteIntents.Load() {
 		t.markIntent(m)
+		t.markPosition(m)
 	}
 	line := &p.line
 	*line = protocol.LinkMsg{

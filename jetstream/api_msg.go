@@ -64,6 +64,7 @@ func deleteMsg(r *request, a *api.SuccessResponse) *api.Error {
 	if err := s.Call(func() { refused = s.DeleteMsg(q.Seq, !q.NoErase) }); err != nil {
 		return api.ErrStreamMsgDeleteFailed.With(err)
 	}
+	r.noteWritten(s)
 	a.Success = refused == nil
 	return refused
 }

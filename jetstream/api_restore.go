@@ -81,6 +81,7 @@ type restore struct {
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
+	written  core.Position // of the stream once it is served
 }
 
 // run reads the archive and answers the last chunk with the result.
@@ -98,7 +99,7 @@ func (rs *restore) run() {
 	}
 	body, jsonErr := json.Marshal(a)
 	if jsonErr == nil {
-		rs.receiver.Answer(body)
+		rs.receiver.Answer(rs.written, body)
 	}
 	rs.engine.advise(p, rs.tenant.account, advisory.Prefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev advisory.Event) any {
 		return &advisory.SnapshotEvent{Event: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
@@ -176,6 +177,7 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	if err := s.Describe(info, nil, nil); err != nil {
 		return err
 	}
+	rs.written = rs.engine.positionOf(s)
 	return nil
 }
 

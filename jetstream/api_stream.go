@@ -56,6 +56,7 @@ func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
 		return api.ErrStreamCreate.With(errUnanswered)
 	}
 	a.DidCreate = true
+	r.noteWritten(s)
 	if r.engine.shared.Load() != nil {
 		a.Cluster = t.clusterInfo(s)
 	}
@@ -279,6 +280,7 @@ func updateStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	if err := t.retryOnDisk(&s, func() *api.Error { return t.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err
 	}
+	r.noteWritten(s) // lower limits remove messages
 	err = s.Describe(&a.StreamInfo, nil, nil)
 	r.adviseStream(s.Name, "UPDATED", "modify")
 	s.DescribeOrigins(&a.StreamInfo)
@@ -371,6 +373,7 @@ func deleteStream(r *request, a *api.SuccessResponse) *api.Error {
 	if err := t.removeStream(s); err != nil {
 		return api.ErrStreamDelete.With(err)
 	}
+	r.noteDeleted(s.Name, s.Created)
 	r.adviseStream(s.Name, "DELETED", "delete")
 	a.Success = true
 	return nil
@@ -426,6 +429,7 @@ func purgeStream(r *request, a *api.PurgeResponse) *api.Error {
 	if failed != nil {
 		return api.ErrStreamPurgeFailed.With(failed)
 	}
+	r.noteWritten(s)
 	a.Success, a.Purged = true, purged
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/direct"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/stream"
@@ -48,7 +47,7 @@ func TestPanicFailsOneDirectGet(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	in := b.inbox()
 	storeless := &stream.Stream{Name: "S", Env: b.engine.tenant("APP").streamEnv}
-	b.engine.enqueueRead(callqueue.Caller{}, &direct.Get{Stream: storeless, Reply: []byte(in.subject), Body: []byte(`{"seq":1}`)})
+	b.engine.enqueueRead(&direct.Get{Stream: storeless, Request: direct.Request{Reply: []byte(in.subject), Body: []byte(`{"seq":1}`)}})
 	if m, err := in.next(); err != nil || m.status() != "500 "+core.ErrInternal.Error() {
 		t.Errorf("the response is %q, %v", m.status(), err)
 	}

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -28,7 +29,7 @@ func (t *tenant) AnswerDirect(s *stream.Stream, name string) (subs []*core.Subsc
 					t.engine.workers.Go("jetstream mirror", func() { t.account.Unhandle(sub) })
 					return false
 				}
-				if other != nil && !direct.HaveSame(s, other) {
+				if other != nil && (m.NeededPosition() != core.Position{} || !direct.HaveSame(s, other)) {
 					from = other
 				}
 			}
@@ -48,27 +49,57 @@ func (t *tenant) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg,
 	if len(m.Reply) == 0 {
 		return true
 	}
-	g := &direct.Get{Stream: s, Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header()), Body: bytes.Clone(m.Payload())}
+	g := &direct.Get{Stream: s, Caller: callqueue.CallerOf(p, m)}
+	g.Reply, g.Header, g.Body, g.Needs = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload()), m.NeededPosition()
 	if len(m.Subject) > behind {
-		g.Last = string(m.Subject[behind:])
+		g.Last = bytes.Clone(m.Subject[behind:])
 	}
-	return t.engine.enqueueRead(callqueue.CallerOf(p, m), g)
+	return t.engine.enqueueRead(g)
 }
 
 // enqueueRead hands a direct get to the readers.
-func (e *Engine) enqueueRead(who callqueue.Caller, g *direct.Get) bool {
+func (e *Engine) enqueueRead(g *direct.Get) bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	return e.started && e.reads.Push(who, g)
+	return e.started && e.reads.Push(g.Caller, g)
 }
 
 // serveReads answers direct gets. They may wait for the disk, but not for a stream's goroutine.
 func (e *Engine) serveReads() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.Work(func(g *direct.Get) {
-		if err := p.Guard("a direct get of", g.Stream.Name, func() { g.Serve(p) }); err != nil {
+		if err := p.Guard("a direct get of", g.Stream.Name, func() { e.serveRead(p, g) }); err != nil {
 			g.Fail(p, err)
 		}
 		p.EndBatch()
 	})
+}
+
+// serveRead answers a direct get, or holds it if its replica is behind the connection's writes.
+func (e *Engine) serveRead(p *core.Publisher, g *direct.Get) {
+	if g.Serve(p) {
+		return
+	}
+	if sh := e.shared.Load(); sh == nil || !sh.holdRead(g) {
+		g.Refuse(p)
+	}
+}
+
+// noteWritten makes the response carry the position of a stream that the call may have changed.
+func (r *request) noteWritten(s *stream.Stream) { r.written = r.engine.positionOf(s) }
+
+// noteDeleted makes the response carry a position that only a later stream of that name reaches.
+func (r *request) noteDeleted(name string, created time.Time) {
+	if r.engine.shared.Load() != nil {
+		r.written = core.Position{Stream: core.StreamKey(r.tenant.name, []byte(name)), Created: created.UnixNano() + 1}
+	}
+}
+
+// positionOf returns the position that acknowledges the changes of a stream so far. A single server
+// needs none.
+func (e *Engine) positionOf(s *stream.Stream) core.Position {
+	if e.shared.Load() == nil {
+		return core.Position{}
+	}
+	return s.Position()
 }

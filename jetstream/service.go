@@ -35,7 +35,8 @@ type request struct {
 	held      bool            // it has already waited for a leader
 	handover                  // set if another server forwarded it
 
-	answerHeader []byte // of a success, nil for none
+	answerHeader []byte        // of a success, nil for none
+	written      core.Position // of the stream that the call has changed, zero for none
 }
 
 // answer is the response to a call. All responses share the fields of api.Response.
@@ -261,7 +262,7 @@ func (r *request) respond(a answer, err *api.Error) {
 		if r.account == r.engine.system {
 			intent = core.IntentOutput
 		}
-		r.publish.PublishFor(intent, r.engine.system, []byte(r.reply), nil, header, body)
+		r.publish.PublishAck(intent, r.written, r.engine.system, []byte(r.reply), header, body)
 	}
 	if err != nil || !r.quiet {
 		r.audit(body)

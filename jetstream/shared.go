@@ -41,6 +41,7 @@ type sharing struct {
 	regroup    *regroup.Regrouper
 	orphans    orphanCache
 	handled    callqueue.Handled
+	heldReads  heldReads
 	repeater   *callqueue.Repeater
 	work       func(r *request)                      // answers a call; a field, since the calls use it
 	serve      func(p *core.Publisher, f *forwarded) // the same for one that is handed over
@@ -169,6 +170,15 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 		return answerWith(c, func(q *orphanQuestion) (any, *api.Error) { return sh.reportOrphans(q) })
 	case callBacklog:
 		return answerWith(c, sh.reportBacklog)
+	case callReached:
+		return answerWith(c, sh.reportPosition)
+	case callCreated:
+		return answerWith(c, sh.reportCreated)
+	case callRead:
+		return answerWith(c, func(f *forwardedRead) (any, *api.Error) {
+			sh.serveForwardedRead(p, f)
+			return nil, nil
+		})
 	case regroup.Call:
 		return sh.regroup.Answer(c)
 	case member.CallMessage:
@@ -178,7 +188,7 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 }
 
 // answerWith decodes the body of a call and passes it to answer.
-func answerWith[Q any](c *peers.Call, answer func(q *Q) (any, *api.Error)) (any, *api.Error) {
+func answerWith[Q, A any](c *peers.Call, answer func(q *Q) (A, *api.Error)) (any, *api.Error) {
 	q := new(Q)
 	if err := c.Read(q); err != nil {
 		return nil, err

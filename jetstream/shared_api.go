@@ -200,7 +200,11 @@ func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
 	if l == nil {
 		return false, nil
 	}
-	return true, sh.list.Unlist(r.tenant.name, name, l.ID, r.reply)
+	err := sh.list.Unlist(r.tenant.name, name, l.ID, r.reply)
+	if err == nil {
+		r.noteDeleted(name, l.Created)
+	}
+	return true, err
 }
 
 // describeQuestion asks a server about streams that it has.

@@ -59,7 +59,7 @@ func newTenant(e *Engine, acc *core.Account) *tenant {
 	t.streamEnv = &stream.Env{
 		Options: stream.Options{
 			FS: o.FS, Wall: o.Wall, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
-			FullAddresses: o.FullAddresses, Lifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
+			Clustered: e.sharesStreams(), FullAddresses: o.FullAddresses, Lifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
 		Account: acc, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: t, Halted: t.reopenHalted,
@@ -229,5 +229,9 @@ func (t *tenant) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 			return nil, err
 		}
 	}
-	return stream.New(t.streamEnv, cfg, time.Now().UTC(), dir), nil
+	created := time.Now().UTC()
+	if old := t.listing(cfg.Name); old != nil && !created.After(old.Created) { // by another server's clock
+		created = old.Created.Add(time.Nanosecond) // positions are ordered by it [JC-83]
+	}
+	return stream.New(t.streamEnv, cfg, created, dir), nil
 }

@@ -28,7 +28,7 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	m := pub.Push()
 	m.Account, m.Subject = acc, p.Subject
 	m.SetReply(p.Reply)
-	m.SetQueues(p.Queues)
+	pub.SetQueues(m, p.Queues)
 	m.Origin = p.Origin
 	m.Wire, m.SizeText = p.Wire, p.SizeText
 	process := true

@@ -130,7 +130,7 @@ var graph = []layer{
 		may: join(helpers, "core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/clock", "jetstream/advisory", "jetstream/layout", "jetstream/lifecycle",
 			"jetstream/headers", "jetstream/consumer", "jetstream/origin", "jetstream/replica", "jetstream/dedupe", "jetstream/entry", "jetstream/ingress", "jetstream/republish", "jetstream/upkeep", "protocol", "internal/subject", "internal/sublist", "internal/drops", "trace", nuid),
 	},
-	{packages: []string{"jetstream/direct"}, may: []string{"core", "jetstream/api", "jetstream/republish", "jetstream/store", "jetstream/stream", "protocol"}},
+	{packages: []string{"jetstream/direct"}, may: []string{"core", "jetstream/api", "jetstream/callqueue", "jetstream/republish", "jetstream/store", "jetstream/stream", "protocol"}},
 	{packages: []string{"jetstream/member"}, may: []string{"core", "internal/gatewayreply", "internal/group", "jetstream/api", "jetstream/entry", "jetstream/peers", "jetstream/quorum", "jetstream/replica", "jetstream/store/...", "jetstream/stream"}},
 	{ // Streams out of a nats-server's files and out of backups.
 		packages: []string{"jetstream/takeover"},

@@ -117,7 +117,7 @@ func (rc *Receiver) RefuseRest(body []byte) {
 	for rc.unfinished {
 		rc.end = nil
 		rc.Close(true)
-		rc.Answer(body)
+		rc.Answer(core.Position{}, body)
 		rc.Publisher.EndBatch()
 	}
 }
@@ -136,10 +136,11 @@ func (rc *Receiver) next() (chunk, error) {
 	}
 }
 
-// Answer sends the result to everybody who waits for an answer.
-func (rc *Receiver) Answer(body []byte) {
+// Answer sends the result to everybody who waits for an answer. at is the position of the restored
+// stream, zero for none.
+func (rc *Receiver) Answer(at core.Position, body []byte) {
 	for reply := rc.end; len(reply) > 0; reply = rc.nextReply() {
-		rc.Publisher.PublishAs(rc.account, reply, nil, nil, nil, body)
+		rc.Publisher.PublishAck(core.IntentOutput, at, rc.account, reply, nil, body)
 	}
 }
 

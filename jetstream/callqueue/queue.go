@@ -22,8 +22,13 @@ func CallerOf(p *core.Publisher, m *core.Msg) Caller {
 	if m.From.IsClient() {
 		return Caller{from: p}
 	}
-	return Caller{p, string(m.Reply[:max(bytes.LastIndexByte(m.Reply, '.'), 0)])}
+	return Caller{p, inboxOf(m.Reply)}
 }
+
+// CallerAt returns the caller of a call that another server has forwarded, by its reply subject.
+func CallerAt(reply []byte) Caller { return Caller{inbox: inboxOf(reply)} }
+
+func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte(reply, '.'), 0)]) }
 
 // Queue hands calls to workers: those of one caller one after the other, as they
 // came, those of several at the same time. So a client that does not wait for

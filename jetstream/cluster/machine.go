@@ -7,6 +7,8 @@ type listMachine struct {
 	*meta.List
 	site   *Site
 	agreed uint64 // the last index
+
+	confirming []confirmation
 }
 
 // Redo implements quorum.Machine.
@@ -26,6 +28,7 @@ func (l *listMachine) Release(index uint64) error {
 // Follow implements quorum.Machine.
 func (l *listMachine) Follow(leader string) {
 	l.List.Follow(leader)
+	l.finishConfirming(^uint64(0), ErrNoLeader)
 	l.site.finishChanges(^uint64(0), ErrNoLeader)
 }
 

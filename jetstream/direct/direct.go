@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/callqueue"
 	"github.com/midge-nats/midge/jetstream/republish"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/stream"
@@ -20,21 +21,39 @@ const QueueGroup = "_sys_"
 // maxMulti bounds the subjects that one request may have resolved. [J-20]
 const maxMulti = 1024
 
-// Get is a direct get on its way to a worker.
-type Get struct {
-	Stream *stream.Stream
-	Last   string // from the subject: the last message of this one
-	Reply  []byte
-	Header []byte
-	Body   []byte
+// Request is a direct get as a client has sent it.
+type Request struct {
+	Last   []byte `json:"last,omitempty"` // from the subject: the last message of this one
+	Reply  []byte `json:"reply"`
+	Header []byte `json:"header,omitempty"`
+	Body   []byte `json:"body,omitempty"`
+	// Needs is how far the client's connection has written to the stream, zero if it has not.
+	Needs core.Position `json:"needs"`
 }
 
-// Serve answers one direct get. [J-18] [jetstream-api.md 7]
-func (g *Get) Serve(p *core.Publisher) {
+// Get is a direct get on its way to a worker.
+type Get struct {
+	Request
+	Stream *stream.Stream
+	Caller callqueue.Caller
+	Held   bool // it has already waited for a replica that has what it needs
+
+	snapshots uint32 // of the stream when Serve began
+	refused   bool
+}
+
+// Serve answers one direct get. It returns false, and sends nothing, if the replica is behind what the
+// get needs. [J-18] [JC-83] [jetstream-api.md 7]
+func (g *Get) Serve(p *core.Publisher) bool {
+	if g.hasNeeds() {
+		if g.snapshots = g.Stream.Snapshots(); !g.Stream.HasReached(g.Needs) {
+			return false
+		}
+	}
 	var q api.MsgGetRequest
 	if why := g.parse(&q); why != "" {
 		g.status(p, why)
-		return
+		return true
 	}
 	switch {
 	case len(q.MultiLast) > 0:
@@ -44,7 +63,10 @@ func (g *Get) Serve(p *core.Publisher) {
 	default:
 		g.sendOne(p, &q)
 	}
+	return true
 }
+
+func (g *Get) hasNeeds() bool { return g.Needs != core.Position{} }
 
 // parse reads the request and says what is wrong with it.
 func (g *Get) parse(q *api.MsgGetRequest) string {
@@ -56,11 +78,11 @@ func (g *Get) parse(q *api.MsgGetRequest) string {
 			return "408 Malformed Request"
 		}
 	}
-	if g.Last != "" {
+	if len(g.Last) > 0 {
 		if q.Selects() || q.Batch > 0 || q.UpToSeq > 0 || q.UpToTime != nil {
 			return "408 Bad Request"
 		}
-		q.LastFor = g.Last
+		q.LastFor = string(g.Last)
 		return ""
 	}
 	if len(g.Body) == 0 || !q.Selects() {
@@ -75,8 +97,25 @@ func (g *Get) parse(q *api.MsgGetRequest) string {
 // Fail answers with an error of the server.
 func (g *Get) Fail(p *core.Publisher, err error) { g.status(p, "500 "+err.Error()) }
 
-func (g *Get) status(p *core.Publisher, line string) {
-	p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, []byte(api.HeaderVersion+" "+line+"\r\n\r\n"), nil)
+// Refuse ends a get that no replica can answer now. Clients take the status for "no responders".
+func (g *Get) Refuse(p *core.Publisher) {
+	if !g.refused {
+		g.refused = true
+		p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
+	}
+}
+
+func (g *Get) status(p *core.Publisher, line string) { g.publish(p, statusHeader(line), nil) }
+
+func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }
+
+// publish sends a part of the response, unless a snapshot has begun to replace what it was read from.
+func (g *Get) publish(p *core.Publisher, header, payload []byte) {
+	if g.hasNeeds() && g.snapshots != g.Stream.Snapshots() {
+		g.Refuse(p)
+		return
+	}
+	p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
 }
 
 // sendOne sends one message.
@@ -104,7 +143,7 @@ func (g *Get) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Record, m
 		header = republish.AppendStoredHeader(nil, g.Stream.Name, rec)
 		header = append(header[:len(header)-2], more+"\r\n"...)
 	}
-	p.PublishAs(g.Stream.Env.Account, g.Reply, nil, nil, header, rec.Payload)
+	g.publish(p, header, rec.Payload)
 }
 
 // byteBudget returns what one request may be sent.

@@ -155,6 +155,8 @@ func (r *Registrar) listStream(q *listRequest) *api.Error {
 		q.Entry.Revision, q.Entry.Found = l.Revision+1, l.Found
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
+	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.Offered && !q.Entry.Created.After(old.Created) {
+		return api.ErrClusterNotAvail // its server's clock is behind, and it has not heard of the deleted one yet [JC-83]
 	} else if !q.Offered { // a stream that is on a disk already is never refused for a limit
 		if err := r.Admit(q.Account, config); err != nil {
 			return err

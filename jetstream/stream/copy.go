@@ -317,6 +317,7 @@ func (c *Copy) Install(index uint64, part []byte, first bool) (ask []byte, err e
 		c.target, c.begun, c.current = replica.Target{}, false, false
 		s.dedupe = dedupe.IDs{Window: s.dedupe.Window}
 		if err = s.Messages.(*file.Store).BeginImage(); err == nil {
+			s.snapshots.Add(1) // its position is 0 by now, and nothing is removed yet
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}
 		if err != nil {

@@ -166,14 +166,18 @@ func (s *Stream) finishEffect(e *effect, err error) {
 		s.SendNow(e.message.to, e.message.reply, e.message.shown, e.message.header, e.message.payload)
 	case len(e.reply) == 0 || e.kind == effectNothing:
 	case e.kind == effectEmpty:
-		s.SendNow(e.reply, nil, nil, nil, nil)
+		if s.Config().Retention == api.LimitsRetention {
+			s.SendNow(e.reply, nil, nil, nil, nil)
+		} else { // a consumer's acknowledgement may have removed the message
+			s.acknowledge(e.reply, nil)
+		}
 	default:
 		ack := api.PubAck{Stream: s.quoted, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate, Value: e.value, Batch: e.batch, Count: e.count}
 		if e.kind == effectRefused {
 			ack.Error = e.err
 		}
 		s.ack = ack.AppendJSON(s.ack[:0])
-		s.SendNow(e.reply, nil, nil, nil, s.ack)
+		s.acknowledge(e.reply, s.ack)
 	}
 }
 

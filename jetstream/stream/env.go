@@ -56,6 +56,8 @@ type Options struct {
 	// Cipher, Key and PreviousKey encrypt what is written. [J-127]
 	Cipher           file.Cipher
 	Key, PreviousKey []byte
+	// Clustered is set if other servers may have replicas of the streams.
+	Clustered bool
 	// Domain names this JetStream among several, "" for none.
 	Domain string
 	// FullAddresses puts the domain and account into acknowledgement subjects.

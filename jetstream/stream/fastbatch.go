@@ -195,7 +195,7 @@ func (s *Stream) answerWhenDurable(p *publication, body string) {
 	reply := bytes.Clone(p.reply)
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
-			s.Send(reply, nil, nil, nil, []byte(body))
+			s.acknowledge(reply, []byte(body))
 		}
 	}})
 }

@@ -49,6 +49,8 @@ type Stream struct {
 	shown       atomic.Int64                     // consumers that users see
 	agreedIndex atomic.Uint64                    // index of the last turn that is agreed on, where there are copies
 	unopened    atomic.Pointer[[]string]         // the keys of offline, for health checks; nil for none
+	key         atomic.Uint64                    // the name in a core.Position; 0 until it is needed
+	snapshots   atomic.Uint32                    // see Snapshots
 	stopping    atomic.Bool
 	originCount atomic.Int64
 	savedIDs    atomic.Uint64 // the last sequence whose message id was saved

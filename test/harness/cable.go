@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"sync"
@@ -17,6 +18,9 @@ type Cable struct {
 	ends  []net.Conn
 	muted bool          // what is sent gets nowhere, and nobody is told
 	delay time.Duration // of each piece that is sent
+
+	holdAt   []byte        // see Hold
+	released chan struct{} // nil while nothing is held
 }
 
 // NewCable lays a cable to an address, where nobody has to listen yet.
@@ -29,6 +33,7 @@ func NewCable(t testing.TB, to string) *Cable {
 	c := &Cable{listener: l, to: to}
 	t.Cleanup(func() {
 		_ = l.Close()
+		c.Release()
 		c.Cut()
 	})
 	go c.accept()
@@ -73,7 +78,11 @@ type lossy struct {
 func (l lossy) Write(b []byte) (int, error) {
 	l.cable.mu.Lock()
 	muted, delay := l.cable.muted, l.cable.delay
+	holdAt, released := l.cable.holdAt, l.cable.released
 	l.cable.mu.Unlock()
+	if released != nil && bytes.Contains(b, holdAt) {
+		<-released
+	}
 	if muted {
 		return len(b), nil
 	}
@@ -88,6 +97,26 @@ func (c *Cable) Slow(delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.delay = delay
+}
+
+// Hold stalls each direction of each connection at the first piece that contains a text, until Release
+// is called. Nothing is lost, and the other connections go on.
+func (c *Cable) Hold(text string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.holdAt = []byte(text); c.released == nil {
+		c.released = make(chan struct{})
+	}
+}
+
+// Release ends Hold.
+func (c *Cable) Release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.released != nil {
+		close(c.released)
+		c.released = nil
+	}
 }
 
 // Mute loses from now on what is sent, while both ends believe in the connection.

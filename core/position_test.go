@@ -1,0 +1,59 @@
+package core
+
+import "testing"
+
+// A connection keeps the latest position of each stream in whatever order they come, and past its
+// limit needs the latest of every other stream. [JC-83]
+func TestWrittenPositions(t *testing.T) {
+	t.Parallel()
+	w := &writtenPositions{byStream: make(map[uint64]Position)}
+	for _, c := range []struct{ noted, want Position }{
+		{Position{1, 10, 5}, Position{1, 10, 5}},
+		{Position{1, 10, 4}, Position{1, 10, 5}},
+		{Position{1, 11, 0}, Position{1, 11, 0}},
+		{Position{1, 10, 9}, Position{1, 11, 0}},
+	} {
+		w.note(c.noted)
+		if got, ok := w.find(1); !ok || got != c.want {
+			t.Errorf("after %v: %v, want %v", c.noted, got, c.want)
+		}
+	}
+	for stream := range uint64(maxWrittenStreams) {
+		w.note(Position{stream, 12, 1})
+	}
+	if got, ok := w.find(5000); ok {
+		t.Errorf("a stream without writes needs %v", got)
+	}
+	w.note(Position{5000, 12, 1})
+	w.note(Position{1, 12, 2})
+	if got, ok := w.find(5000); !ok || got != (Position{5000, Latest, Latest}) || len(w.byStream) != maxWrittenStreams {
+		t.Errorf("past the limit: %v, with %d streams", got, len(w.byStream))
+	}
+	if got, _ := w.find(1); got != (Position{1, 12, 2}) {
+		t.Errorf("a known stream past the limit: %v", got)
+	}
+}
+
+// A position passes a route and a gateway unchanged and without allocating, and no leafnode in either
+// direction. [JC-83]
+func TestPositionMark(t *testing.T) {
+	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
+		c := new(Conn)
+		c.kind.Store(uint32(kind))
+		sent := &Msg{marks: marks{role: positionNeeded}, position: Position{StreamKey("A", []byte("S")), -1, Latest}}
+		route, target := &linkTarget{conn: new(Conn)}, &linkTarget{conn: c}
+		route.conn.kind.Store(uint32(KindRoute))
+		p, got := &Publisher{kind: kind}, new(Msg)
+		allocs := testing.AllocsPerRun(10, func() {
+			route.queues, target.queues, got.marks = route.queues[:0], target.queues[:0], marks{}
+			route.markPosition(sent)
+			target.markPosition(sent)
+			p.SetQueues(got, route.queues)
+			StreamKey("A", []byte("S"))
+		})
+		passes := !kind.IsLeafnode()
+		if (got.NeededPosition() == sent.position) != passes || (len(target.queues) == 1) != passes || allocs != 0 {
+			t.Errorf("%v: sends %q, reads %v, %v allocations", kind, target.queues, got.NeededPosition(), allocs)
+		}
+	}
+}

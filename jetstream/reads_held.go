@@ -1,0 +1,321 @@
+package jetstream
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/callqueue"
+	"github.com/midge-nats/midge/jetstream/direct"
+	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/stream"
+)
+
+// A direct get carries the position up to which its connection has written (core/position.go). A replica
+// that is behind that holds the get, and asks the others who has reached it. Then it answers the get
+// itself if it has caught up meanwhile, or else forwards it. Asking first costs a round trip, but no get
+// is sent to a server that is gone, and none is answered twice. [JC-83]
+
+const (
+	callReached = "reached" // whether a server can answer from a position on: positionQuestion
+	callCreated = "created" // the meta leader: when the stream that has a meta.Key now was created
+	callRead    = "read"    // forwardedRead
+)
+
+const (
+	// maxHeldReads bounds the direct gets that wait for a replica, on one server.
+	maxHeldReads = 10_000
+	// heldReadTimeout is how long a replica is searched for. It outlasts an election, and clients give up
+	// after five seconds.
+	heldReadTimeout = 4 * time.Second
+	// askAgainInterval is the pause before a server that has said no is asked again.
+	askAgainInterval = 20 * time.Millisecond
+	// outsiderDelay is when servers are asked that are no replicas as far as this one knows.
+	outsiderDelay = 200 * time.Millisecond
+)
+
+// heldReads are the direct gets that wait for a replica. Those of one queue share a goroutine and its
+// questions.
+type heldReads struct {
+	mu     sync.Mutex // guards the fields below
+	queues map[readQueueKey][]*direct.Get
+	count  int
+}
+
+// readQueueKey names a queue. Gets that need the meta leader have their own, so that others do not wait
+// for that.
+type readQueueKey struct {
+	meta.Key
+	needsMeta bool // the position is not in the stream that this server has
+}
+
+// push reports whether there was room for g, and whether its queue needs a goroutine.
+func (h *heldReads) push(k readQueueKey, g *direct.Get) (ok, first bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.count >= maxHeldReads {
+		return false, false
+	}
+	if h.queues == nil {
+		h.queues = make(map[readQueueKey][]*direct.Get)
+	}
+	waiting, running := h.queues[k]
+	h.queues[k] = append(waiting, g)
+	h.count++
+	return true, !running
+}
+
+// take returns the gets of a queue, after done earlier ones have ended. The queue ends if it has none.
+func (h *heldReads) take(k readQueueKey, done int) []*direct.Get {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.count -= done
+	gets := h.queues[k]
+	if h.queues[k] = nil; len(gets) == 0 {
+		delete(h.queues, k)
+	}
+	return gets
+}
+
+// holdRead keeps a get that its replica cannot answer yet, and reports whether it did. A get is held
+// only once.
+func (sh *sharing) holdRead(g *direct.Get) bool {
+	if g.Held {
+		return false
+	}
+	g.Held = true
+	s := g.Stream
+	k := readQueueKey{meta.Key{Account: s.Env.Account.Name(), Stream: s.Name}, g.Needs.Created != s.Created.UnixNano()}
+	ok, first := sh.heldReads.push(k, g)
+	if first {
+		sh.engine.workers.Go("jetstream held reads", func() {
+			p := sh.engine.broker.NewPublisher(core.KindJetStream)
+			for gets := sh.heldReads.take(k, 0); len(gets) > 0; gets = sh.heldReads.take(k, len(gets)) {
+				sh.releaseReads(p, k, gets)
+				p.EndBatch()
+			}
+		})
+	}
+	return ok
+}
+
+// releaseReads finds a replica for each get, or fails it.
+func (sh *sharing) releaseReads(p *core.Publisher, k readQueueKey, gets []*direct.Get) {
+	needs := gets[0].Needs
+	for _, g := range gets {
+		if needs.Before(g.Needs) {
+			needs = g.Needs
+		}
+	}
+	found := sh.findReplica(k, needs)
+	for _, g := range gets {
+		if found != nil && (k.needsMeta || found.Position.Before(g.Needs)) { // a leader has said what the latest is
+			g.Needs = found.Position
+		}
+		if s := sh.replicaAt(k.Key, g.Needs); s != nil {
+			if g.Stream = s; sh.engine.enqueueRead(g) {
+				continue
+			}
+		} else if found != nil && found.Server != sh.engine.opts.ServerName {
+			if sh.peers.Request(found.Server, callRead, &forwardedRead{k.Key, g.Request}) == nil {
+				continue
+			}
+		}
+		g.Refuse(p)
+	}
+}
+
+// localReplica returns this server's replica of a stream, nil if it has none.
+func (sh *sharing) localReplica(k meta.Key) *stream.Stream {
+	if t := sh.engine.tenant(k.Account); t != nil {
+		return t.stream(k.Stream)
+	}
+	return nil
+}
+
+// replicaAt is localReplica for a replica that has reached a position.
+func (sh *sharing) replicaAt(k meta.Key, at core.Position) *stream.Stream {
+	if s := sh.localReplica(k); s != nil && s.HasReached(at) {
+		return s
+	}
+	return nil
+}
+
+// positionQuestion asks whether a server can answer direct gets that must not miss a position.
+type positionQuestion struct {
+	Key   meta.Key      `json:"key"`
+	Needs core.Position `json:"needs"`
+}
+
+// reachedPosition is the response of a server that can.
+type reachedPosition struct {
+	Server   string        `json:"server"`
+	Position core.Position `json:"position"`
+}
+
+// findReplica returns the first server that can answer from a position on, which may be this one. It
+// returns nil if the stream is deleted or no server is found in time.
+func (sh *sharing) findReplica(k readQueueKey, needs core.Position) *reachedPosition {
+	ctx, cancel := context.WithTimeout(context.Background(), heldReadTimeout)
+	defer cancel()
+	vain := func() bool { return ctx.Err() != nil || !sh.engine.isStarted() }
+	if k.needsMeta {
+		created, ok := sh.findCreated(k.Key, vain)
+		if !ok {
+			return nil
+		}
+		needs.Created, needs.Index = created, core.Latest
+	}
+	own := sh.engine.opts.ServerName
+	servers := sh.listAskable(k.Key)
+	found := make(chan *reachedPosition, len(servers))
+	for server, delay := range servers {
+		sh.engine.workers.Go("jetstream held reads", func() {
+			for ; waitOrDone(ctx, delay) && !vain(); delay = askAgainInterval {
+				if a, err := sh.askPosition(server, &positionQuestion{k.Key, needs}, vain); err == nil {
+					found <- a
+					return
+				}
+			}
+			if server == own {
+				cancel() // this server may be stopping
+			}
+		})
+	}
+	select {
+	case a := <-found:
+		return a
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// listAskable returns the servers that may have a replica of a stream, and how long to wait before
+// each is asked. This server's view may be as far behind as its replica.
+func (sh *sharing) listAskable(k meta.Key) map[string]time.Duration {
+	own, st := sh.engine.opts.ServerName, sh.site.State()
+	servers := make(map[string]time.Duration)
+	for _, server := range append(st.Others(own), st.Members...) { // an absent one may be back in time
+		servers[server] = outsiderDelay
+	}
+	servers[own] = 0
+	if l := sh.streams.Live(k.Account, k.Stream); l != nil {
+		for _, server := range l.Members {
+			servers[server] = 0
+		}
+	}
+	return servers
+}
+
+// waitOrDone waits for a while, and returns false if ctx ends first.
+func waitOrDone(ctx context.Context, d time.Duration) bool {
+	if d == 0 {
+		return true
+	}
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (sh *sharing) askPosition(server string, q *positionQuestion, vain func() bool) (*reachedPosition, error) {
+	if server != sh.engine.opts.ServerName {
+		a := new(reachedPosition)
+		return a, sh.peers.Ask(server, callReached, q, a, vain)
+	}
+	a, err := sh.reportPosition(q)
+	if err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// reportPosition responds to callReached. A leader that a majority confirms has all that was ever
+// acknowledged, so it can answer for any index: core.Latest, or one that a rescue has left behind.
+func (sh *sharing) reportPosition(q *positionQuestion) (*reachedPosition, *api.Error) {
+	s := sh.localReplica(q.Key)
+	if s == nil {
+		return nil, api.ErrStreamNotFound
+	}
+	at := s.Position()
+	if at.Created != q.Needs.Created {
+		return nil, api.ErrStreamNotFound
+	}
+	if at.Before(q.Needs) {
+		if m := sh.copies.OfStream(s); m != nil && !m.Leadership().Leads || s.Read(func() {}) != nil {
+			return nil, api.ErrClusterNotAvail
+		}
+		at = s.Position()
+	}
+	return &reachedPosition{sh.engine.opts.ServerName, at}, nil
+}
+
+// findCreated asks the meta leader which stream has a name now. It returns false if none has, or if
+// there is no response before vain returns true.
+func (sh *sharing) findCreated(k meta.Key, vain func() bool) (created int64, ok bool) {
+	for ; !vain(); <-time.After(askAgainInterval) {
+		leader, known := sh.list.Leader()
+		var refused *api.Error
+		if known && leader == sh.engine.opts.ServerName {
+			if created, refused = sh.reportCreated(&k); refused == nil {
+				return created, true
+			}
+		} else if known {
+			err := sh.peers.Ask(leader, callCreated, &k, &created, func() bool {
+				now, _ := sh.list.Leader()
+				return now != leader || vain()
+			})
+			if err == nil {
+				return created, true
+			}
+			errors.As(err, &refused)
+		}
+		switch {
+		case refused == nil:
+		case refused.ErrCode == api.ErrBadRequest.ErrCode: // from an earlier version
+			created, refused = sh.listedCreated(k)
+			return created, refused == nil
+		case refused.ErrCode == api.ErrStreamNotFound.ErrCode:
+			return 0, false
+		}
+	}
+	return 0, false
+}
+
+// reportCreated responds to callCreated.
+func (sh *sharing) reportCreated(k *meta.Key) (int64, *api.Error) {
+	if sh.site.ConfirmLead() != nil {
+		return 0, api.ErrClusterNotAvail
+	}
+	return sh.listedCreated(*k)
+}
+
+func (sh *sharing) listedCreated(k meta.Key) (int64, *api.Error) {
+	if l := sh.streams.Live(k.Account, k.Stream); l != nil {
+		return l.Created.UnixNano(), nil
+	}
+	return 0, api.ErrStreamNotFound
+}
+
+// forwardedRead is a direct get that another server is to answer.
+type forwardedRead struct {
+	Key meta.Key `json:"key"`
+	direct.Request
+}
+
+// serveForwardedRead queues a get that another server has held.
+func (sh *sharing) serveForwardedRead(p *core.Publisher, f *forwardedRead) {
+	s := sh.localReplica(f.Key)
+	if s == nil {
+		return // it has just gone, like a subscriber whose interest is still known
+	}
+	g := &direct.Get{Request: f.Request, Stream: s, Caller: callqueue.CallerAt(f.Reply), Held: true}
+	if !sh.engine.enqueueRead(g) {
+		g.Refuse(p)
+	}
+}

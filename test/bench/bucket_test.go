@@ -1,0 +1,67 @@
+package bench_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// BenchmarkReplicatedBucket reports the processor time that three servers take together for a direct get
+// and for a put, with 200 requests under way.
+func BenchmarkReplicatedBucket(b *testing.B) {
+	var servers [3]harness.Server
+	routes := ""
+	for i := range servers {
+		servers[i] = harness.StartBinary(b, fmt.Sprintf(`server_name: N%d
+			jetstream { store_dir: %q, cluster_size: 3, sync_interval: 2m }
+			cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, i, b.TempDir(), routes))
+		routes += fmt.Sprintf("\"nats://%s\"\n", servers[i].ClusterAddr())
+	}
+	writer := harness.Connect(b, servers[0])
+	js, err := writer.JetStream()
+	if err != nil {
+		b.Fatal(err)
+	}
+	const get = "$JS.API.DIRECT.GET.KV_B.$KV.B.k"
+	harness.Within(b, time.Minute, "three replicas answer direct gets", func() bool {
+		_, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: 3})
+		var subsz struct{ Total int }
+		harness.GetJSON(b, servers[0], "/subsz?subs=1&acc=$G&test="+get, &subsz)
+		return err == nil && subsz.Total >= 4 // with the account's own subscription to the whole API
+	})
+	harness.Request(b, writer, "$KV.B.k", "value")
+	for _, c := range []struct {
+		name, subject string
+		nc            *nats.Conn
+		payload       []byte
+	}{
+		{"get", get, harness.Connect(b, servers[0]), nil},
+		{"get-after-put", get, writer, nil},
+		{"put", "$KV.B.k", writer, make([]byte, 128)},
+	} {
+		inbox := nats.NewInbox()
+		responses := harness.Subscribe(b, c.nc, inbox+".*")
+		used := func() time.Duration {
+			return harness.CPU(b, servers[0]) + harness.CPU(b, servers[1]) + harness.CPU(b, servers[2])
+		}
+		b.Run(c.name, func(b *testing.B) {
+			before := used()
+			for done := 0; done < b.N; done += 200 {
+				n := min(200, b.N-done)
+				for i := range n {
+					if err := c.nc.PublishRequest(c.subject, fmt.Sprint(inbox, ".", done+i), c.payload); err != nil {
+						b.Fatal(err)
+					}
+				}
+				for range n {
+					harness.Next(b, responses)
+				}
+			}
+			b.ReportMetric(float64(used()-before)/float64(b.N), "server-ns/op")
+		})
+	}
+}

@@ -1,0 +1,313 @@
+package jetstream_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// cabled is a cluster with a cable between each two servers. The system account has its own route
+// connections, so a replica can be kept behind while clients' messages still reach it.
+type cabled struct {
+	t       *testing.T
+	servers []harness.Server
+	cables  map[[2]int]*harness.Cable // by the higher number and the lower
+	admin   jetstream.JetStream       // on the outsider
+}
+
+// The servers of a cabled cluster. The first three have the replicas.
+const (
+	outsider  = 3 // has JetStream
+	coreOnly  = 4 // has none
+	numCabled = 5
+)
+
+const cabledAccounts = `
+	system_account: SYS
+	accounts {
+		A {
+			jetstream: enabled, users: [{user: a, password: a}]
+			exports: [{service: "$JS.API.>", response_type: stream}, {service: "$KV.>"}]
+		}
+		B {
+			users: [{user: b, password: b}]
+			imports: [
+				{service: {account: A, subject: "$JS.API.>"}, to: "from.A.>"}
+				{service: {account: A, subject: "$KV.>"}, to: "from.A.$KV.>"}
+			]
+		}
+		SYS { users: [{user: sys, password: sys}] }
+	}`
+
+// startCabled starts the cluster. more returns further configuration of a server, unless it is nil.
+func startCabled(t *testing.T, more func(server int) string) *cabled {
+	t.Helper()
+	c := &cabled{t: t, cables: make(map[[2]int]*harness.Cable)}
+	for i := range numCabled {
+		var routes []string
+		for j, srv := range c.servers {
+			c.cables[[2]int{i, j}] = harness.NewCable(t, srv.ClusterAddr())
+			routes = append(routes, fmt.Sprintf(`"nats://%s"`, c.cables[[2]int{i, j}].Addr()))
+		}
+		// What a server advertises leads nowhere, or the others would go around the cables.
+		nowhere := harness.NewCable(t, "127.0.0.1:0").Addr()
+		config := fmt.Sprintf(`server_name: N%d, cluster { name: C, listen: "127.0.0.1:-1", advertise: %q, routes: [%s] }
+			leafnodes { listen: "127.0.0.1:-1" }`, i+1, nowhere, strings.Join(routes, ","))
+		if i != coreOnly {
+			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 4, domain: D, sync_interval: 1m }", t.TempDir())
+		}
+		if i < outsider {
+			config += "\nserver_tags: [replica]"
+		}
+		if more != nil {
+			config += "\n" + more(i)
+		}
+		c.servers = append(c.servers, harness.StartEmbedded(t, config+cabledAccounts))
+	}
+	t.Cleanup(c.release) // before the servers stop
+	for _, srv := range c.servers[:coreOnly] {
+		harness.Within(t, 2*patience, "the server is healthy", func() bool {
+			code, _ := harness.Get(t, srv, "/healthz")
+			return code == http.StatusOK
+		})
+	}
+	c.admin = c.connect(outsider)
+	return c
+}
+
+// connect returns a new client of account A.
+func (c *cabled) connect(server int, options ...nats.Option) jetstream.JetStream {
+	c.t.Helper()
+	return connectAsA(c.t, c.servers[server], options...)
+}
+
+func connectAsA(t *testing.T, srv harness.Server, options ...nats.Option) jetstream.JetStream {
+	t.Helper()
+	return must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv, append(options, nats.UserInfo("a", "a"))...)))
+}
+
+var onReplicas = &jetstream.Placement{Tags: []string{"replica"}}
+
+// retry calls f until it succeeds, each time with a short timeout.
+func retry(t *testing.T, what string, f func(ctx context.Context) error) {
+	t.Helper()
+	var err error
+	defer func() {
+		if err != nil {
+			t.Log(err)
+		}
+	}()
+	harness.Within(t, 2*patience, what, func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		err = f(ctx)
+		return err == nil
+	})
+}
+
+// createBucket makes a bucket with three replicas, in which key k is "old" on each.
+func (c *cabled) createBucket(name string) jetstream.KeyValue {
+	c.t.Helper()
+	var kv jetstream.KeyValue
+	retry(c.t, "the bucket is created", func(ctx context.Context) (err error) {
+		if kv, err = c.admin.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, Replicas: 3, History: 5, Placement: onReplicas}); err == nil {
+			_, err = kv.PutString(ctx, "k", "old")
+		}
+		return err
+	})
+	c.awaitAnswering("KV_" + name)
+	return kv
+}
+
+// roles waits until a stream's three replicas are current, and returns their servers: the leader, a
+// follower that does not lead the meta group, and the other one.
+func (c *cabled) roles(stream string) (leader, follower, other int) {
+	c.t.Helper()
+	var servers []int
+	retry(c.t, "all replicas are current", func(ctx context.Context) error {
+		s, err := c.admin.Stream(ctx, stream)
+		if err != nil {
+			return err
+		}
+		info := s.CachedInfo().Cluster
+		if info.Leader == "" || len(info.Replicas) != 2 || slices.ContainsFunc(info.Replicas, func(r *jetstream.PeerInfo) bool { return !r.Current }) {
+			return fmt.Errorf("it is on %+v", info)
+		}
+		servers = []int{indexOf(info.Leader), indexOf(info.Replicas[0].Name), indexOf(info.Replicas[1].Name)}
+		return nil
+	})
+	var jsz struct {
+		Meta struct{ Leader string } `json:"meta_cluster"`
+	}
+	if harness.GetJSON(c.t, c.servers[outsider], "/jsz", &jsz); jsz.Meta.Leader != "" && indexOf(jsz.Meta.Leader) == servers[1] {
+		return servers[0], servers[2], servers[1]
+	}
+	return servers[0], servers[1], servers[2]
+}
+
+// awaitAnswering waits until the three replicas of a stream have all that its leader has, and each
+// server can send direct gets to them.
+func (c *cabled) awaitAnswering(stream string) {
+	c.t.Helper()
+	c.roles(stream)
+	last := must[jetstream.Stream](c.t)(c.admin.Stream(c.t.Context(), stream)).CachedInfo().State.LastSeq
+	for i := range outsider {
+		harness.Within(c.t, patience, "the replica answers direct gets", func() bool {
+			return c.countAnswering(i, stream) > 0 && c.lastSeqOn(i, stream) >= last
+		})
+		nc := c.connect(i).Conn()
+		for j := range c.servers { // interest travels in order
+			to := c.connect(j).Conn()
+			harness.Reaches(c.t, to, nc, nats.NewInbox())
+			to.Close()
+		}
+		nc.Close()
+	}
+}
+
+// countAnswering returns how many streams on a server take the direct gets of a name.
+func (c *cabled) countAnswering(server int, stream string) (n int) {
+	var subsz struct {
+		List []struct {
+			Subject string
+			CID     int
+		} `json:"subscriptions_list"`
+	}
+	harness.GetJSON(c.t, c.servers[server], "/subsz?subs=1&acc=A&test=$JS.API.DIRECT.GET."+stream+".x", &subsz)
+	for _, s := range subsz.List {
+		if s.CID == 0 && strings.Contains(s.Subject, "DIRECT") {
+			n++
+		}
+	}
+	return n
+}
+
+// lastSeqOn returns the last sequence of a server's own replica.
+func (c *cabled) lastSeqOn(server int, stream string) uint64 {
+	var jsz struct {
+		Accounts []struct {
+			Streams []struct {
+				Name  string
+				State jetstream.StreamState
+			} `json:"stream_detail"`
+		} `json:"account_details"`
+	}
+	harness.GetJSON(c.t, c.servers[server], "/jsz?streams=1", &jsz)
+	for _, a := range jsz.Accounts {
+		for _, s := range a.Streams {
+			if s.Name == stream {
+				return s.State.LastSeq
+			}
+		}
+	}
+	return 0
+}
+
+// hold stalls replication, and all else in the system account, between a server and others; all
+// others if none is named.
+func (c *cabled) hold(server int, others ...int) {
+	for pair, cable := range c.cables {
+		if i := slices.Index(pair[:], server); i >= 0 && (len(others) == 0 || slices.Contains(others, pair[1-i])) {
+			cable.Hold("$SYS._STREAMS.")
+		}
+	}
+}
+
+// lag keeps a follower from its leader. It does not get the outsider's API requests either, which it would
+// soon refuse for lack of a leader.
+func (c *cabled) lag(follower, leader int) { c.hold(follower, leader, outsider) }
+
+func (c *cabled) release() {
+	for _, cable := range c.cables {
+		cable.Release()
+	}
+}
+
+// numGets is how many gets make sure that each of three or four servers gets one.
+const numGets = 60
+
+// gets are direct gets that were sent at once.
+type gets struct {
+	t         *testing.T
+	responses *nats.Subscription
+}
+
+// sendGets sends numGets requests to a subject.
+func sendGets(t *testing.T, nc *nats.Conn, subject, body string) gets {
+	t.Helper()
+	inbox := nc.NewRespInbox() // whose interest all servers know
+	g := gets{t, harness.Subscribe(t, nc, inbox)}
+	for range numGets {
+		check(t, nc.PublishRequest(subject, inbox, []byte(body)))
+	}
+	harness.Flush(t, nc)
+	return g
+}
+
+// count reads n responses, and counts them by their payload, or else their status.
+func (g gets) count(n int) map[string]int {
+	g.t.Helper()
+	counts := make(map[string]int)
+	for range n {
+		m, err := g.responses.NextMsg(patience)
+		switch {
+		case errors.Is(err, nats.ErrNoResponders):
+			counts["503"]++
+		case err != nil:
+			g.t.Fatalf("after %v: %v", counts, err)
+		case len(m.Data) > 0:
+			counts[string(m.Data)]++
+		default:
+			counts[m.Header.Get("Status")+m.Header.Get("KV-Operation")]++
+		}
+	}
+	return counts
+}
+
+// expect checks that each get has these responses, and no others.
+func (g gets) expect(want ...string) {
+	g.t.Helper()
+	counts := g.count(numGets * len(want))
+	if slices.ContainsFunc(want, func(w string) bool { return counts[w] != numGets }) {
+		g.t.Errorf("responses %v, want %d times %q", counts, numGets, want)
+	}
+}
+
+// expectSome checks that at least one get has a response.
+func (g gets) expectSome(want string) {
+	g.t.Helper()
+	if counts := g.count(numGets); counts[want] == 0 {
+		g.t.Errorf("responses %v, want some %q", counts, want)
+	}
+}
+
+// lastOf returns the subject of a direct get for a key.
+func lastOf(bucket, key string) string {
+	return "$JS.API.DIRECT.GET.KV_" + bucket + ".$KV." + bucket + "." + key
+}
+
+// acknowledged sends a request, and fails if the response is an error.
+func acknowledged(t *testing.T, nc *nats.Conn, m *nats.Msg) {
+	t.Helper()
+	var a apiAnswer
+	response := must[*nats.Msg](t)(nc.RequestMsg(m, patience))
+	if err := json.Unmarshal(response.Data, &a); err != nil || a.Error != nil {
+		t.Fatalf("%s: %s", m.Subject, response.Data)
+	}
+}
+
+func put(t *testing.T, nc *nats.Conn, subject, value string) {
+	t.Helper()
+	acknowledged(t, nc, &nats.Msg{Subject: subject, Data: []byte(value)})
+}

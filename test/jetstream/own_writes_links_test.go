@@ -1,0 +1,180 @@
+package jetstream_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// A write is seen through a domain's prefix, an import of the API, a gateway and a leafnode. [JC-83]
+func TestOwnWritesFromAfar(t *testing.T) {
+	t.Parallel()
+	var gateways [numCabled + 1]int
+	for i := range gateways {
+		gateways[i] = harness.FreePort(t)
+	}
+	gateway := func(own string, i int, other string, j int) string {
+		return fmt.Sprintf(`gateway { name: %s, listen: "127.0.0.1:%d", gateways: [{name: %s, url: "nats://127.0.0.1:%d"}] }`, own, gateways[i], other, gateways[j])
+	}
+	far := harness.StartEmbedded(t, "server_name: FAR1\n"+gateway("FAR", numCabled, "C", outsider)+cabledAccounts)
+	c := startCabled(t, func(i int) string { return gateway("C", i, "FAR", numCabled) })
+	leaf := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }`, c.servers[outsider].LeafAddr()))
+	c.createBucket("B")
+	clients := []struct {
+		name, prefix string
+		nc           *nats.Conn
+	}{
+		{"domain", "$JS.D.API.", c.connect(outsider).Conn()},
+		{"import", "from.A.", harness.Connect(t, c.servers[coreOnly], nats.UserInfo("b", "b"))},
+		{"gateway", "", connectAsA(t, far).Conn()},
+		{"gateway and import", "from.A.", harness.Connect(t, far, nats.UserInfo("b", "b"))},
+		{"leafnode", "$JS.D.API.", harness.Connect(t, leaf)},
+	}
+	subjectOf := func(prefix string) string {
+		if prefix == "" {
+			return lastOf("B", "k")
+		}
+		return strings.Replace(lastOf("B", "k"), "$JS.API.", prefix, 1)
+	}
+	for _, x := range clients {
+		for i := range outsider {
+			if x.name == "gateway" { // each replica's server has a way back
+				harness.Reaches(t, c.connect(i).Conn(), x.nc, nats.NewInbox())
+			}
+		}
+		retry(t, x.name+" reaches the bucket", func(ctx context.Context) error { return errOf(x.nc.RequestWithContext(ctx, subjectOf(x.prefix), nil)) })
+	}
+	leader, follower, _ := c.roles("KV_B")
+	c.lag(follower, leader)
+	for _, x := range clients {
+		sendGets(t, x.nc, subjectOf(x.prefix), "").expectSome("old")
+		for range 2 { // the second response across a gateway may find plain interest
+			put(t, x.nc, x.prefix+"$KV.B.k", x.name)
+			sendGets(t, x.nc, subjectOf(x.prefix), "").expect(x.name)
+		}
+	}
+}
+
+// A mirror that answers for its origin does not miss a write. Under its own name it may. [JC-83] [J-94]
+func TestOwnWritesAndMirrors(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	must[jetstream.Stream](t)(c.admin.CreateStream(t.Context(), jetstream.StreamConfig{
+		Name: "M", Mirror: &jetstream.StreamSource{Name: "KV_B"}, Replicas: 3, Placement: onReplicas, AllowDirect: true, MirrorDirect: true,
+	}))
+	harness.Until(t, "the mirror has the key", func() bool { return c.lastSeqOn(0, "M") == 1 })
+	var leader, mirror int
+	harness.Within(t, patience, "the two streams have different leaders", func() bool {
+		leader, _, _ = c.roles("KV_B")
+		if mirror, _, _ = c.roles("M"); mirror == leader {
+			acknowledged(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.M"})
+		}
+		return mirror != leader
+	})
+	c.awaitAnswering("M")
+	harness.Within(t, patience, "the mirror answers for its origin", func() bool { return c.countAnswering(mirror, "KV_B") == 2 })
+	// Neither stream gets the write on the mirror's leader, so the two are equal there.
+	c.hold(mirror, leader)
+	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].Hold("$")
+	nc := c.connect(outsider).Conn()
+	put(t, nc, "$KV.B.k", "new")
+	sendGets(t, nc, lastOf("B", "k"), "").expect("new")
+	sendGets(t, nc, "$JS.API.DIRECT.GET.M.$KV.B.k", "").expect("old")
+}
+
+// Past the number of streams that a connection remembers, the leaders say what it must see. [JC-83]
+func TestOwnWritesToVeryManyStreams(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	nc := c.connect(outsider).Conn()
+	// Creating that many streams takes long: a server of the test's own says that they were written to.
+	inbox := harness.Subscribe(t, nc, "acks")
+	route := harness.OpenRoute(t, c.servers[outsider])
+	route.Send(t, `CONNECT {"server_id":"T","name":"T","cluster":"C","headers":true}|`+
+		`INFO {"server_id":"T","server_name":"T","proto":3,"host":"127.0.0.1","port":1,"headers":true,"cluster":"C"}|`)
+	for i := range 1024 {
+		route.SendBytes(t, fmt.Appendf(nil, "RMSG A acks | $_@W%010d%s 0\r\n\r\n", i, strings.Repeat("A", 22)))
+		harness.Next(t, inbox)
+	}
+	leader, follower, _ := c.roles("KV_B")
+	c.lag(follower, leader)
+	put(t, nc, "$KV.B.k", "new")
+	waiting := sendGets(t, nc, lastOf("B", "k"), "")
+	sendGets(t, c.connect(outsider).Conn(), lastOf("B", "k"), "").expectSome("old")
+	c.release()
+	waiting.expect("new")
+}
+
+// Positions are for servers only: no subscriber sees one, and no queue group can pose as one. [JC-83]
+func TestPositionsAreHidden(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	nc, spy := c.connect(outsider).Conn(), c.connect(coreOnly).Conn()
+	all := harness.Subscribe(t, spy, ">")
+	for i := range coreOnly {
+		harness.Reaches(t, c.connect(i).Conn(), spy, "probe")
+	}
+	put(t, nc, "$KV.B.k", "new")
+	harness.Request(t, nc, lastOf("B", "k"), "")
+	for seen := 0; seen < 4; { // the write, the get, and their responses
+		m := harness.Next(t, all)
+		if m.Subject == "probe" || strings.HasPrefix(m.Subject, "$JS.EVENT") {
+			continue
+		}
+		if seen++; strings.Contains(fmt.Sprint(m.Subject, m.Reply, m.Header, string(m.Data)), "$_@") {
+			t.Errorf("a subscriber gets %+v", m)
+		}
+	}
+	w := harness.OpenWire(t, c.servers[coreOnly])
+	w.Send(t, `CONNECT {"user":"a","pass":"a","verbose":false}|SUB x $_@W`+strings.Repeat("A", 32)+" 1|")
+	w.Want(t, "-ERR 'Invalid Subject'")
+}
+
+// Buckets work in a cluster with the last release and with a nats-server, which know no positions.
+func TestBucketAmongOtherVersions(t *testing.T) {
+	t.Parallel()
+	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
+	released := func(t testing.TB, config string) harness.Server {
+		return harness.StartReleased(t, harness.LastRelease, config)
+	}
+	var servers []harness.Server
+	routes := ""
+	for i, start := range []harness.Starter{harness.StartEmbedded, harness.StartEmbedded, released, startCurrent} {
+		config := fmt.Sprintf(`server_name: N%d, cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, i+1, routes)
+		if i < 3 {
+			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 3 }", t.TempDir())
+		}
+		servers = append(servers, start(t, config+cabledAccounts))
+		routes += fmt.Sprintf("\"nats://%s\"\n", servers[i].ClusterAddr())
+	}
+	js := connectAsA(t, servers[0])
+	retry(t, "the bucket is created", func(ctx context.Context) error {
+		return errOf(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3}))
+	})
+	for round := range 3 { // under several leaders
+		for i, srv := range servers {
+			nc, value := connectAsA(t, srv).Conn(), fmt.Sprint(round, i)
+			retry(t, "the write is seen", func(ctx context.Context) error {
+				if _, err := nc.RequestWithContext(ctx, "$KV.B.k", []byte(value)); err != nil {
+					return err
+				}
+				if counts := sendGets(t, nc, lastOf("B", "k"), "").count(numGets); counts[value] != numGets {
+					return fmt.Errorf("on N%d: %v", i+1, counts)
+				}
+				return nil
+			})
+		}
+		retry(t, "the leader steps down", func(ctx context.Context) error {
+			return errOf(js.Conn().RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN.KV_B", nil))
+		})
+	}
+}

@@ -1,0 +1,334 @@
+package jetstream_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// Every form of direct get sees the connection's write on every server, while one replica does not get
+// it. Other connections show that the replica is behind. [JC-83]
+func TestOwnWritesOnEveryServer(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	leader, follower, _ := c.roles("KV_B")
+	c.lag(follower, leader)
+	for i := range c.servers {
+		nc := c.connect(i, nats.CustomInboxPrefix(fmt.Sprint("my.inbox", i))).Conn()
+		value, seq := fmt.Sprint("new", i), i+2
+		put(t, nc, "$KV.B.k", value)
+		sendGets(t, nc, lastOf("B", "k"), "").expect(value)
+		const subject = "$JS.API.DIRECT.GET.KV_B"
+		sendGets(t, nc, subject, `{"last_by_subj":"$KV.B.k"}`).expect(value)
+		sendGets(t, nc, subject, fmt.Sprintf(`{"seq":%d}`, seq)).expect(value)
+		sendGets(t, nc, subject, fmt.Sprintf(`{"seq":%d,"next_by_subj":"$KV.B.>"}`, seq)).expect(value)
+		sendGets(t, nc, subject, fmt.Sprintf(`{"seq":%d,"batch":5}`, seq)).expect(value, "204")
+		sendGets(t, nc, subject, `{"multi_last":["$KV.B.>"]}`).expect(value, "204")
+		nc.Close()
+		sendGets(t, c.connect(i).Conn(), lastOf("B", "k"), "").expectSome("old") // as after a reconnect
+	}
+}
+
+// Every kind of write counts, each on a connection that has made no other. [JC-83]
+func TestOwnWritesOfEveryKind(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCabled(t, nil), t.Context()
+	c.createBucket("B")
+	configs := []jetstream.StreamConfig{
+		{Name: "S", AllowAtomicPublish: true, AllowBatchPublish: true}, {Name: "COUNT", AllowMsgCounter: true}, {Name: "QUEUE", Retention: jetstream.WorkQueuePolicy},
+	}
+	for i := range configs {
+		cfg := &configs[i]
+		cfg.Subjects, cfg.Replicas, cfg.AllowDirect, cfg.Placement = []string{cfg.Name + ".*"}, 3, true, onReplicas
+		must[jetstream.Stream](t)(c.admin.CreateStream(ctx, *cfg))
+	}
+	for _, subject := range []string{"S.deleted", "S.purged", "S.limited", "S.last", "QUEUE.job"} {
+		put(t, c.admin.Conn(), subject, "old")
+	}
+	bucket := func(js jetstream.JetStream) jetstream.KeyValue {
+		return must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
+	}
+	stream := func(js jetstream.JetStream) jetstream.Stream { return must[jetstream.Stream](t)(js.Stream(ctx, "S")) }
+	var leader, follower int
+	kinds := []struct {
+		stream, subject, want string
+		write                 func(js jetstream.JetStream) error
+	}{
+		{"KV_B", "$KV.B.k", "updated", func(js jetstream.JetStream) error { return errOf(bucket(js).Update(ctx, "k", []byte("updated"), 1)) }},
+		{"KV_B", "$KV.B.c", "created", func(js jetstream.JetStream) error { return errOf(bucket(js).Create(ctx, "c", []byte("created"))) }},
+		{"KV_B", "$KV.B.c", "created", func(js jetstream.JetStream) error { // a refusal tells of a write too
+			if _, err := bucket(js).Update(ctx, "c", nil, 1); err == nil {
+				return errors.New("a wrong revision is accepted")
+			}
+			return nil
+		}},
+		{"KV_B", "$KV.B.k", "DEL", func(js jetstream.JetStream) error { return bucket(js).Delete(ctx, "k") }},
+		{"KV_B", "$KV.B.k", "PURGE", func(js jetstream.JetStream) error { return bucket(js).Purge(ctx, "k") }},
+		{"S", "S.deleted", "404", func(js jetstream.JetStream) error { return stream(js).DeleteMsg(ctx, 1) }},
+		{"S", "S.purged", "404", func(js jetstream.JetStream) error {
+			return stream(js).Purge(ctx, jetstream.WithPurgeSubject("S.purged"))
+		}},
+		{"S", "S.limited", "404", func(js jetstream.JetStream) error {
+			configs[0].MaxMsgs = 1
+			return errOf(js.UpdateStream(ctx, configs[0]))
+		}},
+		{"S", "S.async", "99", func(js jetstream.JetStream) error {
+			for i := range 100 {
+				must[jetstream.PubAckFuture](t)(js.PublishAsync("S.async", fmt.Append(nil, i)))
+			}
+			harness.Receive(t, "the acknowledgements", js.PublishAsyncComplete())
+			return nil
+		}},
+		{"S", "S.batch", "second", func(js jetstream.JetStream) error {
+			header := nats.Header{"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}}
+			harness.PublishMsg(t, js.Conn(), &nats.Msg{Subject: "S.batch", Header: header, Data: []byte("first")})
+			header["Nats-Batch-Sequence"], header["Nats-Batch-Commit"] = []string{"2"}, []string{"1"}
+			return errOf(js.PublishMsg(ctx, &nats.Msg{Subject: "S.batch", Header: header, Data: []byte("second")}))
+		}},
+		{"S", "S.fast", "begun", func(js jetstream.JetStream) error { // the acknowledgement of a part of the batch
+			inbox := nats.NewInbox()
+			acks := harness.Subscribe(t, js.Conn(), inbox+".>")
+			harness.Reaches(t, c.connect(leader).Conn(), js.Conn(), nats.NewInbox())
+			for seq, op := range []int{0, 1} {
+				check(t, js.Conn().PublishRequest("S.fast", fmt.Sprintf("%s.id.1.ok.%d.%d.$FI", inbox, seq+1, op), []byte("begun")))
+			}
+			for !strings.Contains(string(harness.Next(t, acks).Data), `"seq":2`) {
+			}
+			return nil
+		}},
+		{"COUNT", "COUNT.n", `{"val":"7"}`, func(js jetstream.JetStream) error {
+			return errOf(js.PublishMsg(ctx, &nats.Msg{Subject: "COUNT.n", Header: nats.Header{"Nats-Incr": {"+7"}}}))
+		}},
+		{"QUEUE", "QUEUE.job", "404", func(js jetstream.JetStream) error {
+			consumer := must[jetstream.Consumer](t)(js.CreateConsumer(ctx, "QUEUE", jetstream.ConsumerConfig{Durable: "C"}))
+			return fetch(t, consumer, 1)[0].DoubleAck(ctx)
+		}},
+	}
+	held := ""
+	for _, k := range kinds {
+		if k.stream != held {
+			c.release()
+			c.awaitAnswering(k.stream)
+			leader, follower, _ = c.roles(k.stream)
+			c.lag(follower, leader)
+			held = k.stream
+		}
+		js := c.connect(outsider)
+		if err := k.write(js); err != nil {
+			t.Fatalf("%s: %v", k.subject, err)
+		}
+		sendGets(t, js.Conn(), "$JS.API.DIRECT.GET."+k.stream+"."+k.subject, "").expect(k.want)
+	}
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+// Objects, and the lists and watchers of a bucket, are there as soon as they are put. [JC-83]
+func TestOwnObjectsAndKeys(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCabled(t, nil), t.Context()
+	c.createBucket("B")
+	must[jetstream.ObjectStore](t)(c.admin.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: 3, Placement: onReplicas}))
+	c.awaitAnswering("OBJ_O")
+	js := c.connect(outsider)
+	objects, kv := must[jetstream.ObjectStore](t)(js.ObjectStore(ctx, "O")), must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
+	leader, follower, _ := c.roles("OBJ_O")
+	c.lag(follower, leader)
+	for i := range 15 {
+		text := strings.Repeat(fmt.Sprint(i%10), 150_000+i) // two chunks
+		stored := must[*jetstream.ObjectInfo](t)(objects.PutString(ctx, "o", text))
+		if info, err := objects.GetInfo(ctx, "o"); err != nil || info.NUID != stored.NUID {
+			t.Fatalf("put %d: info %+v, %v", i, info, err)
+		}
+		if got, err := objects.GetString(ctx, "o"); err != nil || got != text {
+			t.Fatalf("put %d: %d bytes, %v", i, len(got), err)
+		}
+	}
+	check(t, objects.Delete(ctx, "o"))
+	for range 15 {
+		if _, err := objects.GetInfo(ctx, "o"); !errors.Is(err, jetstream.ErrObjectNotFound) {
+			t.Fatalf("a deleted object: %v", err)
+		}
+	}
+	c.release()
+	leader, follower, _ = c.roles("KV_B")
+	c.lag(follower, leader)
+	for i := range 10 {
+		key := fmt.Sprint("key", i)
+		revision := must[uint64](t)(kv.PutString(ctx, key, "v"))
+		if keys, err := kv.Keys(ctx); err != nil || !slices.Contains(keys, key) {
+			t.Fatalf("keys after %s: %v, %v", key, keys, err)
+		}
+		if history, err := kv.History(ctx, key); err != nil || history[0].Revision() != revision {
+			t.Fatalf("history of %s: %v, %v", key, history, err)
+		}
+		w := must[jetstream.KeyWatcher](t)(kv.Watch(ctx, key))
+		if e := harness.Receive(t, "the first update", w.Updates()); e == nil || e.Revision() != revision {
+			t.Fatalf("watch of %s begins with %v", key, e)
+		}
+		check(t, w.Stop())
+	}
+}
+
+// A write is seen under the next leader, and a former leader that has not noticed its successor does not
+// answer with what it has. A replica that reaches no other waits, and in the end refuses. [JC-83]
+func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	nc := c.connect(outsider).Conn()
+	leader, follower, _ := c.roles("KV_B")
+	c.lag(follower, leader)
+	put(t, nc, "$KV.B.k", "first")
+	acknowledged(t, nc, &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.KV_B"})
+	sendGets(t, nc, lastOf("B", "k"), "").expect("first")
+
+	c.release()
+	c.awaitAnswering("KV_B")
+	leader, _, _ = c.roles("KV_B")
+	c.hold(leader)
+	retry(t, "the next leader takes a write", func(ctx context.Context) error {
+		return errOf(nc.RequestWithContext(ctx, "$KV.B.k", []byte("second")))
+	})
+	if counts := sendGets(t, nc, lastOf("B", "k"), "").count(numGets); counts["second"] == 0 || counts["second"]+counts["503"] != numGets {
+		t.Errorf("with a replica cut off: %v", counts)
+	}
+	waiting := sendGets(t, nc, lastOf("B", "k"), "")
+	sendGets(t, c.connect(outsider).Conn(), lastOf("B", "k"), "").expectSome("first")
+	c.release()
+	waiting.expect("second")
+}
+
+// A replica of a deleted stream answers neither the connection that has deleted it, nor one that has
+// created, restored or written to its successor. [JC-83]
+func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCabled(t, nil), t.Context()
+	c.createBucket("B")
+	deleter, creator, writer, earlier := c.connect(outsider), c.connect(outsider), c.connect(outsider), c.connect(outsider)
+	for range 5 { // so the old stream has the higher index
+		put(t, earlier.Conn(), "$KV.B.k", "old")
+	}
+	c.awaitAnswering("KV_B")
+	restorer := c.connect(outsider).Conn()
+	c.createBucket("R")
+	about, chunks := backup(t, c.admin.Conn(), "KV_R")
+	about.Config = bytes.Replace(about.Config, []byte(`"num_replicas":3`), []byte(`"num_replicas":1`), 1)
+	put(t, c.admin.Conn(), "$KV.R.k", "after the backup")
+	c.awaitAnswering("KV_R")
+	_, follower, _ := c.roles("KV_B")
+	c.hold(follower)
+	check(t, deleter.DeleteKeyValue(ctx, "B"))
+	sendGets(t, deleter.Conn(), lastOf("B", "k"), "").expect("503")
+	check(t, deleter.DeleteKeyValue(ctx, "R"))
+	restore(t, restorer, "KV_R", about, chunks)
+	retry(t, "the bucket is created again", func(ctx context.Context) error {
+		return errOf(creator.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B"}))
+	})
+	put(t, writer.Conn(), "$KV.B.other", "new")
+	waiting := []gets{sendGets(t, creator.Conn(), lastOf("B", "k"), ""), sendGets(t, writer.Conn(), lastOf("B", "k"), "")}
+	restored := sendGets(t, restorer, lastOf("R", "k"), "")
+	sendGets(t, c.connect(outsider).Conn(), lastOf("B", "k"), "").expectSome("old")
+	c.release()
+	restored.expect("old")
+	for _, g := range waiting {
+		g.expect("404")
+	}
+	sendGets(t, earlier.Conn(), lastOf("B", "other"), "").expect("new")
+}
+
+// Readers need no other server, and neither does a writer whose replicas have caught up: with all
+// traffic between servers' JetStream stalled, each replica answers its share. [JC-83]
+func TestReadsStayWithTheirReplica(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	c.createBucket("OTHER")
+	reader, writer, elsewhere := c.connect(outsider).Conn(), c.connect(outsider).Conn(), c.connect(outsider).Conn()
+	put(t, writer, "$KV.B.k", "new")
+	put(t, elsewhere, "$KV.OTHER.k", "new")
+	c.awaitAnswering("KV_B")
+	for i := range c.servers {
+		c.hold(i)
+	}
+	received := func(server int) int {
+		var stats struct {
+			Accounts []struct {
+				Acc      string
+				Received struct{ Msgs int }
+			} `json:"account_statz"`
+		}
+		harness.GetJSON(t, c.servers[server], "/accstatz?unused=1", &stats)
+		for _, a := range stats.Accounts {
+			if a.Acc == "A" {
+				return a.Received.Msgs
+			}
+		}
+		return 0
+	}
+	for _, nc := range []*nats.Conn{reader, writer, elsewhere} {
+		before := [...]int{received(0), received(1), received(2)}
+		sendGets(t, nc, lastOf("B", "k"), "").expect("new")
+		harness.Until(t, "each replica has counted a share", func() bool {
+			a, b, c := received(0)-before[0], received(1)-before[1], received(2)-before[2]
+			return min(a, b, c) > 0 && a+b+c >= numGets
+		})
+	}
+}
+
+// A client that writes and reads without a pause never gets an older value, while its stream goes from
+// memory to three replicas, changes its leader, has a server restart and catch up, and goes back to one
+// replica. [JC-83]
+func TestOwnWritesWhileReplicasChange(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	config := jetstream.StreamConfig{Name: "S", AllowDirect: true, Storage: jetstream.MemoryStorage, MaxMsgsPerSubject: 1}
+	s.create(config, 0)
+	nc := connectAsA(t, s.servers[0]).Conn()
+	var seen atomic.Int64
+	var client sync.WaitGroup
+	ctx, stop := context.WithCancel(t.Context())
+	defer client.Wait()
+	defer stop()
+	client.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			value := fmt.Sprint(i)
+			if ack, err := nc.Request("S", []byte(value), time.Second); err != nil || bytes.Contains(ack.Data, []byte("error")) {
+				continue
+			}
+			m, err := nc.Request("$JS.API.DIRECT.GET.S.S", nil, time.Second)
+			if err != nil || m.Header.Get("Status") == "500" { // it may fail while a replica closes
+				continue
+			}
+			if seen.Add(1); string(m.Data) != value {
+				t.Errorf("wrote %s, read %q %v", value, m.Data, m.Header)
+				return
+			}
+		}
+	})
+	for _, step := range []func(){
+		func() {},
+		func() { s.scale(config, 3) },
+		func() { s.moveLeader("S") },
+		func() { s.stop(2) },
+		func() { s.start(2); s.holders("S", 3) },
+		func() { s.scale(config, 1) },
+	} {
+		step()
+		goal := seen.Load() + 100
+		harness.Within(t, patience, "the client goes on", func() bool { return seen.Load() >= goal || t.Failed() })
+	}
+}
