@@ -1,75 +1,18 @@
 package harness
 
 import (
-	"fmt"
-	"math/rand/v2"
-	"net"
-	"sync"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/test/harness/freeport"
 )
-
-// The ports that FreePort returns. Those above are the system's, for whoever asks
-// for any: one of them may be taken again before a server listens on it.
-const (
-	lowestPort  = 10_000
-	highestPort = 32_000
-	blockSize   = 500 // ports that one test process has to itself
-)
-
-// block is this process's share of the ports. Several test processes run at once,
-// and between FreePort and the server's start nobody listens on a port: without
-// shares another process could take it.
-var block struct {
-	sync.Mutex
-	guard net.Listener // listens on the first port while the process runs: the block is taken
-	first int
-	used  int // how many ports were returned, over and over from the first
-}
 
 // FreePort returns a port of the loopback address on which nobody listens, for a
-// server whose address is known before it runs, or is to stay after a restart. A
-// port comes again only after hundreds of others.
+// server whose address is known before it runs, or is to stay after a restart.
 func FreePort(t testing.TB) int {
 	t.Helper()
-	block.Lock()
-	defer block.Unlock()
-	if block.guard == nil {
-		reserveBlock(t)
-	}
-	for range blockSize {
-		port := block.first + 1 + block.used%(blockSize-1)
-		block.used++
-		if l := listenOn(port); l != nil {
-			if err := l.Close(); err != nil {
-				t.Fatal(err)
-			}
-			return port
-		}
-	}
-	t.Fatal("no port is free")
-	return 0
-}
-
-// reserveBlock takes a block that no other test process has.
-func reserveBlock(t testing.TB) {
-	t.Helper()
-	for _, i := range rand.Perm((highestPort - lowestPort) / blockSize) {
-		first := lowestPort + i*blockSize
-		if l := listenOn(first); l != nil {
-			block.guard, block.first = l, first
-			return
-		}
-	}
-	t.Fatal("other test processes have all ports")
-}
-
-// listenOn returns nil if somebody has the port.
-func listenOn(port int) net.Listener {
-	l, err := netx.Listen(fmt.Sprintf("127.0.0.1:%d", port))
+	port, err := freeport.Next()
 	if err != nil {
-		return nil
+		t.Fatal(err)
 	}
-	return l
+	return port
 }
