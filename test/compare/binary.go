@@ -1,0 +1,60 @@
+package main
+
+import (
+	"debug/buildinfo"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// midgePackage is the main package of a midge binary.
+const midgePackage = "github.com/midge-nats/midge/cmd/midge"
+
+// binary is a server program to measure.
+type binary struct {
+	name    string // chosen by the user
+	path    string
+	version string // such as "nats-server 2.15.3"
+}
+
+// addBinary takes the argument of -bin.
+func (o *options) addBinary(arg string) error {
+	name, path, ok := strings.Cut(arg, "=")
+	if !ok || name == "" || path == "" {
+		return errors.New("want NAME=PATH")
+	}
+	if slices.ContainsFunc(o.binaries, func(b binary) bool { return b.name == name }) {
+		return fmt.Errorf("the name %q is taken", name)
+	}
+	path, err := exec.LookPath(path)
+	if err != nil {
+		return err
+	}
+	if path, err = filepath.Abs(path); err != nil {
+		return err
+	}
+	version, err := askVersion(path)
+	o.binaries = append(o.binaries, binary{name, path, version})
+	return err
+}
+
+// askVersion returns a program's name and version. For --version midge prints the version of
+// nats-server that it is compatible with, so it is asked for its own.
+func askVersion(path string) (string, error) {
+	prefix, args := "", []string{"--version"}
+	if info, err := buildinfo.ReadFile(path); err == nil && info.Path == midgePackage {
+		prefix, args = "midge ", []string{"version", "--build"}
+	}
+	out, err := exec.Command(path, args...).Output()
+	if err != nil {
+		return "", fmt.Errorf("ask for the version: %w", err)
+	}
+	line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	return prefix + strings.Replace(line, ": v", " ", 1), nil
+}
+
+// hasSyncInterval reports whether the server knows sync_interval. Before 2.10 it is two minutes.
+func (b binary) hasSyncInterval() bool { return !strings.Contains(b.version, " 2.9.") }

@@ -1,0 +1,220 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	connectLine = `CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true,"protocol":1}` + "\r\n"
+	writeBytes  = 64 << 10  // of one write of a publisher, roughly
+	drainBytes  = 256 << 10 // of one read of a subscriber
+)
+
+// conn is a raw client connection: no client library stands between the load and the server.
+type conn struct {
+	net.Conn
+	reader *bufio.Reader
+	line   []byte       // the last control line
+	queued bytes.Buffer // written before the next wait for a message
+}
+
+// message is valid until its connection is read again.
+type message struct {
+	subject, reply []byte
+	data           []byte // header block and payload
+}
+
+// dial connects, and waits until the server has accepted the connection.
+func dial(addr string) (*conn, error) {
+	socket, err := net.DialTimeout("tcp", addr, stallTimeout)
+	if err != nil {
+		return nil, err
+	}
+	c := &conn{Conn: socket}
+	c.reader = bufio.NewReaderSize(c, writeBytes)
+	if err = c.await("INFO "); err == nil {
+		err = c.send(connectLine)
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// dial connects to a server and subscribes with sid 1 to the subject, if one is given. A queue group
+// may follow it. It always makes a second round trip, so that the INFO which a server may send after
+// its first PONG is not counted as messages.
+func (e *env) dial(s *server, subject ...string) (*conn, error) {
+	c, err := dial(s.addr)
+	if err != nil {
+		return nil, err
+	}
+	e.closers = append(e.closers, func() { _ = c.Close() }) // nothing is left to send
+	if len(subject) == 0 {
+		return c, c.send("")
+	}
+	return c, c.send("SUB " + strings.Join(subject, " ") + " 1\r\n")
+}
+
+// awaitInterest waits until the subscriptions made so far at to are known at from. A link carries
+// subscriptions in order, so that is the case when a later one gets a message.
+func (e *env) awaitInterest(from, to *server) error {
+	if from == to {
+		return nil
+	}
+	e.probes++
+	subject := fmt.Sprint("probe.", e.probes)
+	sub, err := e.dial(to, subject)
+	if err != nil {
+		return err
+	}
+	pub, err := e.dial(from)
+	if err != nil {
+		return err
+	}
+	var arrived atomic.Bool
+	go func() { arrived.Store(sub.skip(1) == nil) }()
+	return retry(e.ctx, 5*time.Millisecond, func() error {
+		if arrived.Load() {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("no message from %s reaches %s", from.name, to.name), pub.send(pubLine(subject, 0)))
+	})
+}
+
+// Read fails after stallTimeout.
+func (c *conn) Read(b []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(b)
+}
+
+// write fails after stallTimeout.
+func (c *conn) write(b []byte) error {
+	if err := c.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil {
+		return err
+	}
+	_, err := c.Write(b)
+	return err
+}
+
+// send writes operations and waits until the server has processed them.
+func (c *conn) send(operations string) error {
+	if err := c.write([]byte(operations + "PING\r\n")); err != nil {
+		return err
+	}
+	return c.await("PONG")
+}
+
+// blast writes an operation n times.
+func (c *conn) blast(operation string, n int) error {
+	perWrite := 1 + writeBytes/len(operation)
+	chunk := []byte(strings.Repeat(operation, perWrite))
+	for ; n > 0; n -= perWrite {
+		if err := c.write(chunk[:min(n, perWrite)*len(operation)]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// await reads up to a control line with one of the prefixes. On the way it answers PING.
+func (c *conn) await(prefixes ...string) error {
+	for {
+		if c.queued.Len() > 0 && c.reader.Buffered() == 0 {
+			if err := c.write(c.queued.Next(c.queued.Len())); err != nil {
+				return err
+			}
+		}
+		line, err := c.reader.ReadSlice('\n')
+		if err != nil {
+			return err
+		}
+		for _, prefix := range prefixes {
+			if bytes.HasPrefix(line, []byte(prefix)) {
+				c.line = append(c.line[:0], line...)
+				return nil
+			}
+		}
+		switch {
+		case bytes.HasPrefix(line, []byte("-ERR")):
+			return fmt.Errorf("the server says %s", bytes.TrimSpace(line))
+		case bytes.HasPrefix(line, []byte("PING")):
+			c.queued.WriteString("PONG\r\n")
+		}
+	}
+}
+
+// next reads a message, which must fit into the reader's buffer.
+func (c *conn) next() (m message, err error) {
+	if err := c.await("MSG ", "HMSG "); err != nil {
+		return m, err
+	}
+	var buffer [6][]byte
+	fields := buffer[:0]
+	for field := range bytes.FieldsSeq(c.line) {
+		fields = append(fields, field)
+	}
+	withoutReply := 4 // MSG subject sid size
+	if c.line[0] == 'H' {
+		withoutReply++
+	}
+	size, err := strconv.Atoi(string(fields[len(fields)-1]))
+	if err != nil || size < 0 || len(fields) < withoutReply {
+		return m, fmt.Errorf("invalid control line %q", c.line)
+	}
+	if m.subject = fields[1]; len(fields) > withoutReply {
+		m.reply = fields[3]
+	}
+	if m.data, err = c.reader.Peek(size + len("\r\n")); err != nil {
+		return m, err
+	}
+	_, err = c.reader.Discard(len(m.data))
+	m.data = m.data[:size]
+	return m, err
+}
+
+// skip reads n messages.
+func (c *conn) skip(n int) error {
+	return repeat(n, func(i int) error {
+		if _, err := c.next(); err != nil {
+			return fmt.Errorf("after %d of %d messages: %w", i, n, err)
+		}
+		return nil
+	})
+}
+
+// drain reads without parsing, and subtracts the bytes from left until none are left. Several
+// connections may share left. A PING among the messages counts too, which is too little to matter.
+func (c *conn) drain(left *atomic.Int64) error {
+	buffer := make([]byte, min(max(left.Load(), 1), drainBytes))
+	for left.Load() > 0 {
+		n, err := c.reader.Read(buffer)
+		if err != nil {
+			return fmt.Errorf("%d bytes are missing: %w", left.Load(), err)
+		}
+		left.Add(-int64(n))
+	}
+	return nil
+}
+
+// deliveredBytes returns a counter with the length of n deliveries of a PUB or HPUB to sid 1.
+func deliveredBytes(operation string, n int) *atomic.Int64 {
+	var count atomic.Int64
+	count.Store(int64(n) * int64(len(operation)+len(" 1")))
+	return &count
+}
+
+// pubLine returns a PUB with its payload.
+func pubLine(subject string, size int) string {
+	return fmt.Sprintf("PUB %s %d\r\n%s\r\n", subject, size, strings.Repeat("x", size))
+}

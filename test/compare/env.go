@@ -1,0 +1,161 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// stallTimeout is how long a workload waits for anything before it fails.
+const stallTimeout = time.Minute
+
+// env is one round of a workload on one binary. It closes the connections that it has made.
+type env struct {
+	ctx    context.Context
+	binary binary
+	dir    string // for configurations, logs and stores
+
+	servers       []*server
+	in, out       *server // where the load enters and leaves
+	webSocketAddr string
+	closers       []func()
+	probes        int // sent by awaitInterest
+}
+
+// runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
+func runWorkload(ctx context.Context, w workload, n int, b binary) (f figures, err error) {
+	dir, err := os.MkdirTemp("", "midge-compare")
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	e := &env{ctx: ctx, binary: b, dir: dir}
+	if err = w.topology(e); err == nil {
+		f, err = w.load(e, n)
+	}
+	for _, s := range e.servers {
+		if err != nil && s.hasExited() {
+			err = fmt.Errorf("%w\nserver %s has exited:\n%s", err, s.name, s.logTail())
+		}
+	}
+	for _, closer := range slices.Backward(e.closers) {
+		closer()
+	}
+	cancel()
+	for _, s := range e.servers {
+		s.stop()
+	}
+	return f, errors.Join(err, os.RemoveAll(dir))
+}
+
+// usage returns what all servers have used.
+func (e *env) usage() (sum resources) {
+	for _, s := range e.servers {
+		r := readUsage(s.process.Pid)
+		sum = resources{sum.cpu + r.cpu, sum.kernel + r.kernel, sum.memoryBytes + r.memoryBytes}
+	}
+	return sum
+}
+
+// timed measures tasks that together move n messages.
+func (e *env) timed(n int, tasks ...func() error) (figures, error) {
+	// With less processor time than this the kernel's share is off by more than a tenth.
+	const minForKernelShare = 100 * time.Millisecond
+	before, began := e.usage(), time.Now()
+	if err := together(tasks...); err != nil {
+		return nil, err
+	}
+	f := figures{rate: float64(n) / time.Since(began).Seconds()}
+	after := e.usage()
+	if used := after.cpu - before.cpu; used > 0 {
+		f[cpu] = microseconds(used) / float64(n)
+		if used >= minForKernelShare {
+			f[kernelShare] = 100 * float64(after.kernel-before.kernel) / float64(used)
+		}
+	}
+	e.addMemory(f, memory, resources{}, 1<<20)
+	return f, nil
+}
+
+// addMemory sets a figure to the growth of the servers' memory since before, in units of unitBytes.
+func (e *env) addMemory(f figures, name figure, before resources, unitBytes float64) {
+	if now := e.usage().memoryBytes; now > 0 {
+		f[name] = float64(now-before.memoryBytes) / unitBytes
+	}
+}
+
+// rest leaves the servers alone for a while.
+func (e *env) rest(d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-e.ctx.Done():
+		return e.ctx.Err()
+	}
+}
+
+// awaitCount waits until count is at least want.
+func (e *env) awaitCount(count *atomic.Int64, want int) error {
+	return retry(e.ctx, 200*time.Microsecond, func() error {
+		if got := count.Load(); got < int64(want) {
+			return fmt.Errorf("stalled at %d of %d", got, want)
+		}
+		return nil
+	})
+}
+
+// retry calls try at an interval until it succeeds. After stallTimeout it returns the last error.
+func retry(ctx context.Context, interval time.Duration, try func() error) error {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for began := time.Now(); ; {
+		err := try()
+		if err == nil || time.Since(began) > stallTimeout {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// together runs tasks concurrently until all have ended or one fails. The others then end when
+// their connections are closed.
+func together(tasks ...func() error) error {
+	errs := make(chan error, len(tasks))
+	for _, task := range tasks {
+		go func() { errs <- task() }()
+	}
+	for range tasks {
+		if err := <-errs; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// workers returns n tasks, each of which calls work with its number and then 0 to times-1.
+func workers(n, times int, work func(worker, i int) error) (tasks []func() error) {
+	for worker := range n {
+		tasks = append(tasks, func() error {
+			return repeat(times, func(i int) error { return work(worker, i) })
+		})
+	}
+	return tasks
+}
+
+// repeat calls f with 0 to times-1, until it fails.
+func repeat(times int, f func(i int) error) error {
+	for i := range times {
+		if err := f(i); err != nil {
+			return err
+		}
+	}
+	return nil
+}

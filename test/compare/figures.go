@@ -1,0 +1,114 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// figure names something that is measured. Lower is better, except for rate.
+type figure string
+
+// Figures of processor time and memory are sums over all servers of a topology.
+const (
+	rate          figure = "rate"         // messages per second; deliveries, where there are subscribers
+	cpu           figure = "cpu-µs"       // processor time per message
+	kernelShare   figure = "kernel-%"     // of that time
+	memory        figure = "memory-MB"    // resident
+	memoryEach    figure = "each-KB"      // resident, per connection or subscription
+	latency50     figure = "p50-µs"       // median
+	latency99     figure = "p99-µs"       // 99th percentile
+	latency999    figure = "p999-µs"      // 99.9th percentile
+	usualLatency  figure = "usual-p99-µs" // 99th percentile before a disturbance
+	startTime     figure = "start-ms"     // until the server serves
+	failoverTime  figure = "failover-ms"  // from the leader's death to the next acknowledgement
+	catchUpTime   figure = "catch-up-ms"  // until a replica that returns is current
+	idleCoreShare figure = "core-%"       // processor time at rest
+)
+
+// figures are the outcome of one round on one binary.
+type figures map[figure]float64
+
+// result has the rounds of a workload by the name of the binary.
+type result map[string][]figures
+
+// median returns false unless every round has the figure.
+func (r result) median(binary string, f figure) (float64, bool) {
+	var values []float64
+	for _, round := range r[binary] {
+		if v, ok := round[f]; ok {
+			values = append(values, v)
+		}
+	}
+	n := len(values)
+	if n == 0 || n < len(r[binary]) {
+		return 0, false
+	}
+	slices.Sort(values)
+	return (values[(n-1)/2] + values[n/2]) / 2, true
+}
+
+// factor returns how many times better a binary is than the reference, or 0 if that is unknown.
+func (r result) factor(binary, reference string, f figure) float64 {
+	own, _ := r.median(binary, f)
+	other, _ := r.median(reference, f)
+	switch {
+	case own <= 0 || other <= 0 || f == kernelShare:
+		return 0
+	case f == rate:
+		return own / other
+	}
+	return other / own
+}
+
+// printResult writes a line for each figure: each binary's median, and its factor.
+func printResult(w io.Writer, workload string, binaries []binary, r result) {
+	measured := figures{}
+	for _, rounds := range r {
+		maps.Copy(measured, rounds[0])
+	}
+	reference := binaries[len(binaries)-1].name
+	for _, f := range slices.Sorted(maps.Keys(measured)) {
+		line := fmt.Sprintf("%-20s %-12s", workload, f)
+		for _, b := range binaries {
+			value, factor := "-", ""
+			if v, ok := r.median(b.name, f); ok {
+				value = formatValue(v)
+			}
+			if x := r.factor(b.name, reference, f); x > 0 && b.name != reference {
+				factor = fmt.Sprintf("x%.2f", x)
+			}
+			line += fmt.Sprintf("  %s %7s %-7s", b.name, value, factor)
+		}
+		fmt.Fprintln(w, strings.TrimSpace(line))
+	}
+}
+
+func formatValue(v float64) string {
+	switch {
+	case v >= 1e6:
+		return fmt.Sprintf("%.2fM", v/1e6)
+	case v >= 1e4:
+		return fmt.Sprintf("%.1fk", v/1e3)
+	case v >= 100:
+		return fmt.Sprintf("%.0f", v)
+	}
+	return fmt.Sprintf("%.3g", v)
+}
+
+// addLatencies adds the percentiles of some latencies.
+func (f figures) addLatencies(all []time.Duration) {
+	f[latency50], f[latency99], f[latency999] = percentile(all, 50), percentile(all, 99), percentile(all, 99.9)
+}
+
+// percentile sorts all, which must not be empty, and returns microseconds.
+func percentile(all []time.Duration, p float64) float64 {
+	slices.Sort(all)
+	return microseconds(all[int(float64(len(all))*p/100)])
+}
+
+func microseconds(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

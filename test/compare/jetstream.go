@@ -1,0 +1,160 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// The stream of most workloads.
+const (
+	streamName     = "PERF"
+	streamPrefix   = "perf.js."
+	streamSubjects = 1000 // that publishAll spreads messages over
+)
+
+// connect returns a connection of the client library. It stays with its server.
+func (e *env) connect(url string, options ...nats.Option) (*nats.Conn, error) {
+	nc, err := nats.Connect(url, append(options, nats.NoReconnect(), nats.Timeout(stallTimeout))...)
+	if err == nil {
+		e.closers = append(e.closers, nc.Close)
+	}
+	return nc, err
+}
+
+// jetStream connects to the server where the load enters.
+func (e *env) jetStream() (jetstream.JetStream, error) {
+	nc, err := e.connect("nats://" + e.in.addr)
+	if err != nil {
+		return nil, err
+	}
+	return jetstream.New(nc, jetstream.WithDefaultTimeout(stallTimeout))
+}
+
+// awaitMetaLeader waits until the cluster can place a replica on each server.
+func (e *env) awaitMetaLeader() error {
+	const (
+		name    = "READY"
+		timeout = time.Second // without a leader nobody may respond
+	)
+	js, err := e.jetStream()
+	if err != nil {
+		return err
+	}
+	if err := retry(e.ctx, 50*time.Millisecond, func() error {
+		ctx, cancel := context.WithTimeout(e.ctx, timeout)
+		defer cancel()
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: len(e.servers)})
+		return err
+	}); err != nil {
+		return err
+	}
+	return js.DeleteStream(e.ctx, name)
+}
+
+// createStream creates a stream with a replica on each server, and waits until all are current.
+func (e *env) createStream(js jetstream.JetStream, config jetstream.StreamConfig) (jetstream.Stream, error) {
+	config.Replicas = len(e.servers)
+	s, err := js.CreateStream(e.ctx, config)
+	if err != nil || config.Replicas == 1 {
+		return s, err
+	}
+	return s, retry(e.ctx, 5*time.Millisecond, func() error { return e.checkReplicas(s) })
+}
+
+// checkReplicas returns an error unless a stream has a leader, and a current replica on each server.
+func (e *env) checkReplicas(s jetstream.Stream) error {
+	ctx, cancel := context.WithTimeout(e.ctx, 5*time.Second) // without a leader nobody may respond
+	defer cancel()
+	info, err := s.Info(ctx)
+	if err != nil {
+		return err
+	}
+	if info.Cluster == nil || info.Cluster.Leader == "" || len(info.Cluster.Replicas) != len(e.servers)-1 {
+		return errors.New("the stream lacks a leader or a replica")
+	}
+	for _, replica := range info.Cluster.Replicas {
+		if !replica.Current {
+			return fmt.Errorf("the replica on %s is not current", replica.Name)
+		}
+	}
+	return nil
+}
+
+// filledStream creates the stream of most workloads, with n small messages.
+func (e *env) filledStream(storage jetstream.StorageType, n int) (jetstream.Stream, error) {
+	js, err := e.jetStream()
+	if err != nil {
+		return nil, err
+	}
+	s, err := e.createStream(js, jetstream.StreamConfig{Name: streamName, Subjects: []string{streamPrefix + ">"}, Storage: storage})
+	if err != nil {
+		return nil, err
+	}
+	c, err := e.dialPublisher()
+	if err != nil {
+		return nil, err
+	}
+	return s, c.publishAll(n, 1024, len(payload))
+}
+
+// ackInbox is where a raw publisher gets its acknowledgements.
+const ackInbox = "_INBOX.js"
+
+// dialPublisher returns a connection for publishAll.
+func (e *env) dialPublisher() (*conn, error) { return e.dial(e.in, ackInbox) }
+
+// publishAll publishes n messages to the stream, of which some may be unacknowledged at a time.
+func (c *conn) publishAll(n, outstanding, size int) error {
+	data, sent := bytes.Repeat([]byte("x"), size), 0
+	for acked := range n {
+		for ; sent < min(n, acked+outstanding); sent++ {
+			fmt.Fprintf(&c.queued, "PUB "+streamPrefix+"%d "+ackInbox+" %d\r\n%s\r\n", sent%streamSubjects, size, data)
+		}
+		if err := c.readAck(); err != nil {
+			return fmt.Errorf("after %d of %d acknowledgements: %w", acked, n, err)
+		}
+	}
+	return nil
+}
+
+func (c *conn) readAck() error {
+	m, err := c.next()
+	if err == nil && (!bytes.Contains(m.data, []byte(`"seq"`)) || bytes.Contains(m.data, []byte(`"error"`))) {
+		return fmt.Errorf("a publish was refused: %q", m.data)
+	}
+	return err
+}
+
+// publishAsync publishes n small messages with the client library, 256 at a time.
+func (e *env) publishAsync(js jetstream.JetStream, n int, subject func(i int) string) error {
+	futures := make([]jetstream.PubAckFuture, 0, 256)
+	for i := range n {
+		future, err := js.PublishAsync(subject(i), payload)
+		if err != nil {
+			return err
+		}
+		if futures = append(futures, future); len(futures) < cap(futures) && i < n-1 {
+			continue
+		}
+		timeout := time.After(stallTimeout)
+		for _, future := range futures {
+			select {
+			case <-future.Ok():
+			case err := <-future.Err():
+				return err
+			case <-timeout:
+				return errors.New("a publish was not acknowledged")
+			case <-e.ctx.Done():
+				return e.ctx.Err()
+			}
+		}
+		futures = futures[:0]
+	}
+	return nil
+}

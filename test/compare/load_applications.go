@@ -1,0 +1,236 @@
+package main
+
+// Workloads as applications make them, with the Go client. The client takes much of the machine, so
+// cpu says more than rate. Streams and buckets have a replica on each server.
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// clients is how many goroutines share the work where several do.
+const clients = 8
+
+func overTLS(e *env) (*nats.Conn, error) {
+	return e.connect("tls://"+e.in.addr, nats.RootCAs(e.certificateFile()))
+}
+
+func overWebSocket(e *env) (*nats.Conn, error) { return e.connect("ws://" + e.webSocketAddr) }
+
+// libraryPubSub publishes to some subscribers. It counts deliveries.
+func libraryPubSub(connect func(*env) (*nats.Conn, error), subscribers int) load {
+	const maxAhead = 20_000 // messages; the library drops them if a subscriber is far behind
+	return func(e *env, n int) (figures, error) {
+		var got atomic.Int64
+		for range subscribers {
+			nc, err := connect(e)
+			if err != nil {
+				return nil, err
+			}
+			_, err = nc.Subscribe("perf", func(*nats.Msg) { got.Add(1) })
+			if err := errors.Join(err, nc.FlushTimeout(stallTimeout)); err != nil {
+				return nil, err
+			}
+		}
+		nc, err := connect(e)
+		if err != nil {
+			return nil, err
+		}
+		each := max(1, n/subscribers)
+		return e.timed(each*subscribers, func() error {
+			for i := range each {
+				err := nc.Publish("perf", payload)
+				if err == nil && i%(maxAhead/10) == 0 {
+					err = e.awaitCount(&got, (i-maxAhead)*subscribers)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return e.awaitCount(&got, each*subscribers)
+		})
+	}
+}
+
+// application returns a load that begins with a connection to JetStream.
+func application(run func(e *env, js jetstream.JetStream, n int) (figures, error)) load {
+	return func(e *env, n int) (figures, error) {
+		js, err := e.jetStream()
+		if err != nil {
+			return nil, err
+		}
+		return run(e, js, n)
+	}
+}
+
+// manyStreams gives each stream a publisher that waits for each acknowledgement.
+func manyStreams(most int) load {
+	return application(func(e *env, js jetstream.JetStream, n int) (figures, error) {
+		names := make([]string, min(most, n))
+		for i := range names {
+			names[i] = fmt.Sprint("S", i)
+			if _, err := e.createStream(js, jetstream.StreamConfig{Name: names[i]}); err != nil {
+				return nil, err
+			}
+		}
+		each := n / len(names)
+		return e.timed(each*len(names), workers(len(names), each, func(stream, _ int) error {
+			_, err := js.Publish(e.ctx, names[stream], payload)
+			return err
+		})...)
+	})
+}
+
+// consume passes a consumer's messages to handle until the round ends.
+func (e *env) consume(s jetstream.Stream, config jetstream.ConsumerConfig, handle jetstream.MessageHandler, options ...jetstream.PullConsumeOpt) error {
+	c, err := s.CreateOrUpdateConsumer(e.ctx, config)
+	if err != nil {
+		return err
+	}
+	reader, err := c.Consume(handle, options...)
+	if err == nil {
+		e.closers = append(e.closers, reader.Stop)
+	}
+	return err
+}
+
+// workQueue has workers that wait for the server to confirm each acknowledgement.
+func workQueue(e *env, js jetstream.JetStream, n int) (figures, error) {
+	s, err := e.createStream(js, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy})
+	if err != nil {
+		return nil, err
+	}
+	var done atomic.Int64
+	work := func(m jetstream.Msg) {
+		if m.DoubleAck(e.ctx) == nil {
+			done.Add(1)
+		}
+	}
+	for range clients {
+		if err := e.consume(s, jetstream.ConsumerConfig{Durable: "W"}, work, jetstream.PullMaxMessages(50)); err != nil {
+			return nil, err
+		}
+	}
+	return e.timedDelivery(js, n, func(int) string { return "JOBS" }, &done)
+}
+
+// timedDelivery publishes n messages and waits until consumers have counted them.
+func (e *env) timedDelivery(js jetstream.JetStream, n int, subject func(i int) string, count *atomic.Int64) (figures, error) {
+	return e.timed(n, func() error {
+		if err := e.publishAsync(js, n, subject); err != nil {
+			return err
+		}
+		return e.awaitCount(count, n)
+	})
+}
+
+// manyConsumers gives each consumer of one stream a subject of its own.
+func manyConsumers(most int) load {
+	return application(func(e *env, js jetstream.JetStream, n int) (figures, error) {
+		s, err := e.createStream(js, jetstream.StreamConfig{Name: "USERS", Subjects: []string{"user.*"}})
+		if err != nil {
+			return nil, err
+		}
+		consumers := min(most, n)
+		subject := func(i int) string { return fmt.Sprint("user.", i%consumers) }
+		var got atomic.Int64
+		read := func(m jetstream.Msg) {
+			if m.Ack() == nil {
+				got.Add(1)
+			}
+		}
+		for i := range consumers {
+			if err := e.consume(s, jetstream.ConsumerConfig{Durable: fmt.Sprint("U", i), FilterSubject: subject(i)}, read); err != nil {
+				return nil, err
+			}
+		}
+		return e.timedDelivery(js, n, subject, &got)
+	})
+}
+
+// consumerChurn creates a consumer, fetches one message and deletes the consumer, n times.
+func consumerChurn(e *env, js jetstream.JetStream, n int) (figures, error) {
+	s, err := e.createStream(js, jetstream.StreamConfig{Name: "LOG"})
+	if err != nil {
+		return nil, err
+	}
+	if err := e.publishAsync(js, min(n, 1000), func(int) string { return "LOG" }); err != nil {
+		return nil, err
+	}
+	each := max(1, n/clients)
+	return e.timed(each*clients, workers(clients, each, func(_, _ int) error {
+		c, err := s.CreateConsumer(e.ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: stallTimeout})
+		if err != nil {
+			return err
+		}
+		// In a cluster the first pull can overtake the subscription of its consumer.
+		if _, err := c.Next(); err != nil && !errors.Is(err, nats.ErrNoResponders) {
+			return err
+		}
+		return s.DeleteConsumer(e.ctx, c.CachedInfo().Name)
+	})...)
+}
+
+// keyValuePut waits for each put.
+func keyValuePut(e *env, js jetstream.JetStream, n int) (figures, error) {
+	const keys = 10_000
+	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B", History: 5})
+	if err != nil {
+		return nil, err
+	}
+	return e.timed(n, workers(1, n, func(_, i int) error {
+		_, err := kv.Put(e.ctx, fmt.Sprint("key.", i%keys), payload)
+		return err
+	})...)
+}
+
+// keyValueGet reads the keys of a bucket out of order.
+func keyValueGet(e *env, js jetstream.JetStream, n int) (figures, error) {
+	const stride = 7919 // a prime
+	keys, each := min(20_000, n), max(1, n/clients)
+	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B"})
+	if err != nil {
+		return nil, err
+	}
+	if err := e.publishAsync(js, keys, func(i int) string { return fmt.Sprint("$KV.B.k", i) }); err != nil {
+		return nil, err
+	}
+	return e.timed(each*clients, workers(clients, each, func(reader, i int) error {
+		_, err := kv.Get(e.ctx, fmt.Sprint("k", (i%keys*stride+reader*keys/clients)%keys))
+		return err
+	})...)
+}
+
+// objects puts objects and gets them back. It counts megabytes.
+func objects(e *env, js jetstream.JetStream, n int) (figures, error) {
+	store, err := js.CreateObjectStore(e.ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: len(e.servers)})
+	if err != nil {
+		return nil, err
+	}
+	megabytes := min(8, n)
+	data := make([]byte, megabytes<<20)
+	rand.Read(data)
+	return e.timed(n/megabytes*megabytes, workers(1, n/megabytes, func(_, i int) error {
+		name := fmt.Sprint("o", i)
+		if _, err := store.PutBytes(e.ctx, name, data); err != nil {
+			return err
+		}
+		var back []byte
+		// A replica that is a moment behind may not know the object yet.
+		err := retry(e.ctx, 10*time.Millisecond, func() (err error) {
+			back, err = store.GetBytes(e.ctx, name)
+			return err
+		})
+		if err == nil && !bytes.Equal(back, data) {
+			err = errors.New("an object came back changed")
+		}
+		return err
+	})...)
+}

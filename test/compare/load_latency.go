@@ -1,0 +1,112 @@
+package main
+
+// Workloads of core NATS that measure how long each message takes.
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// requests keeps some requests outstanding with one responder.
+func requests(outstanding int) load {
+	const inbox = "_INBOX.perf."
+	return func(e *env, n int) (figures, error) {
+		responder, err := e.dial(e.out, "perf.svc")
+		if err != nil {
+			return nil, err
+		}
+		requester, err := e.dial(e.in, inbox+"*")
+		if err != nil {
+			return nil, err
+		}
+		if err := errors.Join(e.awaitInterest(e.in, e.out), e.awaitInterest(e.out, e.in)); err != nil {
+			return nil, err
+		}
+		go respond(responder)
+		sent, latencies := make([]time.Time, 0, n), make([]time.Duration, 0, n)
+		f, err := e.timed(n, func() error {
+			for len(latencies) < n {
+				for len(sent) < min(n, len(latencies)+outstanding) {
+					fmt.Fprintf(&requester.queued, "PUB perf.svc %s%d %d\r\n%s\r\n", inbox, len(sent), len(payload), payload)
+					sent = append(sent, time.Now())
+				}
+				m, err := requester.next()
+				if err != nil {
+					return err
+				}
+				i, err := strconv.Atoi(string(bytes.TrimPrefix(m.subject, []byte(inbox))))
+				if err != nil || i < 0 || i >= len(sent) || !bytes.Equal(m.data, payload) {
+					return fmt.Errorf("unexpected response %q on %s", m.data, m.subject)
+				}
+				latencies = append(latencies, time.Since(sent[i]))
+			}
+			return nil
+		})
+		if err == nil {
+			f.addLatencies(latencies)
+		}
+		return f, err
+	}
+}
+
+// respond echoes requests until the connection ends.
+func respond(c *conn) {
+	for m, err := c.next(); err == nil; m, err = c.next() {
+		fmt.Fprintf(&c.queued, "PUB %s %d\r\n%s\r\n", m.reply, len(m.data), m.data)
+	}
+}
+
+// schedule says when each message of a steady load is due. It does not wait for the server, and
+// latencies count from the due time: otherwise a stall would delay the very messages that show it.
+type schedule struct {
+	first time.Time
+	gap   time.Duration
+}
+
+func newSchedule(perSecond int) schedule {
+	const headStart = 5 * time.Millisecond // for starting the goroutines
+	return schedule{time.Now().Add(headStart), time.Second / time.Duration(perSecond)}
+}
+
+func (s schedule) due(i int) time.Time { return s.first.Add(time.Duration(i) * s.gap) }
+
+// await returns when message i is due.
+func (s schedule) await(i int) {
+	if wait := time.Until(s.due(i)); wait > 0 {
+		<-time.After(wait)
+	}
+}
+
+// fixedRate publishes to one subscriber on a schedule.
+func fixedRate(perSecond int) load {
+	return func(e *env, n int) (figures, error) {
+		sub, err := e.dial(e.out, "perf.rate")
+		if err != nil {
+			return nil, err
+		}
+		pub, err := e.dial(e.in)
+		if err != nil {
+			return nil, err
+		}
+		line, latencies := []byte(pubLine("perf.rate", len(payload))), make([]time.Duration, n)
+		plan := newSchedule(perSecond)
+		send := func(i int) error {
+			plan.await(i)
+			return pub.write(line)
+		}
+		receive := func(i int) error {
+			_, err := sub.next()
+			latencies[i] = time.Since(plan.due(i))
+			return err
+		}
+		f, err := e.timed(n, func() error { return repeat(n, send) }, func() error { return repeat(n, receive) })
+		if err == nil {
+			f.addLatencies(latencies)
+			delete(f, rate)
+		}
+		return f, err
+	}
+}

@@ -1,0 +1,52 @@
+package main
+
+// Workloads of core NATS that measure what a server, a connection and a subscription cost.
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// startup measures a server that has only just started.
+func startup(e *env, _ int) (figures, error) {
+	f := figures{startTime: milliseconds(e.in.startTime)}
+	e.addMemory(f, memory, resources{}, 1<<20)
+	return f, nil
+}
+
+// idleConnections opens n connections with one subscription each.
+func idleConnections(e *env, n int) (figures, error) {
+	const restEach = 500 * time.Microsecond // for the server to release the buffers of the handshakes
+	before := e.usage()
+	f, err := e.timed(n, func() error {
+		return repeat(n, func(i int) error {
+			_, err := e.dial(e.in, fmt.Sprint("perf.idle.", i))
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = e.rest(time.Duration(n) * restEach)
+	e.addMemory(f, memoryEach, before, float64(n)*1024)
+	return f, err
+}
+
+// subscriptions subscribes one connection to n subjects.
+func subscriptions(e *env, n int) (figures, error) {
+	c, err := e.dial(e.in)
+	if err != nil {
+		return nil, err
+	}
+	var lines strings.Builder
+	for i := range n {
+		fmt.Fprintf(&lines, "SUB perf.subs.%d.%d %d\r\n", i%1000, i, i)
+	}
+	before := e.usage()
+	f, err := e.timed(n, func() error { return c.send(lines.String()) })
+	if err == nil {
+		e.addMemory(f, memoryEach, before, float64(n)*1024)
+	}
+	return f, err
+}

@@ -1,0 +1,162 @@
+package main
+
+// Workloads of core NATS that move as many messages as they can.
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+)
+
+// Header blocks.
+const (
+	appHeader   = "NATS/1.0\r\nX-App: perf\r\nX-Request-Id: 0123456789abcdef0123456789abcdef0123456789abcd\r\n\r\n"
+	otelHeader  = "NATS/1.0\r\nX-App: perf\r\ntraceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\r\n\r\n"
+	traceHeader = "NATS/1.0\r\nX-App: perf\r\nNats-Trace-Dest: perf.trace\r\n\r\n"
+)
+
+// publishOnly publishes messages that nobody subscribes to.
+func publishOnly(size int) load {
+	return func(e *env, n int) (figures, error) {
+		pub, err := e.dial(e.in)
+		if err != nil {
+			return nil, err
+		}
+		return e.timed(n, func() error {
+			if err := pub.blast(pubLine("perf.a", size), n); err != nil {
+				return err
+			}
+			return pub.send("")
+		})
+	}
+}
+
+// pubSub gives each publisher a subject and subscribers of its own. It counts deliveries.
+func pubSub(publishers, subscribers, size int) load {
+	return deliver(publishers, subscribers, func(subject string) string { return pubLine(subject, size) })
+}
+
+// withHeader publishes messages with a header block to one subscriber.
+func withHeader(header string) load {
+	return deliver(1, 1, func(subject string) string { return hpubLine(subject, header) })
+}
+
+func hpubLine(subject, header string) string {
+	return fmt.Sprintf("HPUB %s %d %d\r\n%s%s\r\n", subject, len(header), len(header)+len(payload), header, payload)
+}
+
+func deliver(publishers, subscribers int, operation func(subject string) string) load {
+	return func(e *env, n int) (figures, error) {
+		each := max(1, n/(publishers*subscribers))
+		var tasks []func() error
+		for i := range publishers {
+			subject := fmt.Sprint("perf.s", i)
+			line := operation(subject)
+			for range subscribers {
+				sub, err := e.dial(e.out, subject)
+				if err != nil {
+					return nil, err
+				}
+				tasks = append(tasks, func() error { return sub.drain(deliveredBytes(line, each)) })
+			}
+			pub, err := e.dial(e.in)
+			if err != nil {
+				return nil, err
+			}
+			tasks = append(tasks, func() error { return pub.blast(line, each) })
+		}
+		if err := e.awaitInterest(e.in, e.out); err != nil {
+			return nil, err
+		}
+		return e.timed(each*publishers*subscribers, tasks...)
+	}
+}
+
+// traced publishes traced messages to one subscriber, and also waits for each server's trace of each.
+func traced(e *env, n int) (figures, error) {
+	sub, err := e.dial(e.out, "perf.h")
+	if err != nil {
+		return nil, err
+	}
+	traces, err := e.dial(e.out, "perf.trace")
+	if err != nil {
+		return nil, err
+	}
+	pub, err := e.dial(e.in)
+	if err != nil {
+		return nil, err
+	}
+	if err := e.awaitInterest(e.in, e.out); err != nil {
+		return nil, err
+	}
+	return e.timed(n,
+		func() error { return sub.skip(n) },
+		func() error { return traces.skip(n * len(e.servers)) },
+		func() error { return pub.blast(hpubLine("perf.h", traceHeader), n) })
+}
+
+// queueGroup publishes to a queue group.
+func queueGroup(size int) load {
+	return func(e *env, n int) (figures, error) {
+		members := make([]*conn, size)
+		if err := repeat(size, func(i int) (err error) {
+			members[i], err = e.dial(e.out, "perf.q", "workers")
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		pub, err := e.dial(e.in)
+		if err != nil {
+			return nil, err
+		}
+		line := pubLine("perf.q", len(payload))
+		left, ended := deliveredBytes(line, n), make(chan error, size)
+		for _, member := range members {
+			go func() { ended <- member.drain(left) }()
+		}
+		// The member that reads the last byte ends first. The others end with their connections.
+		return e.timed(n, func() error { return <-ended }, func() error { return pub.blast(line, n) })
+	}
+}
+
+// manySubjects publishes at random to the wildcard subscriptions of one connection. It measures
+// matching, which one hot subject does not need.
+func manySubjects(most int) load {
+	const (
+		chunks   = 64
+		perChunk = 1024    // messages
+		firstSID = 100_000 // so that all have six digits
+	)
+	return func(e *env, n int) (figures, error) {
+		subjects := min(most, n)
+		prefix := func(i int) string { return fmt.Sprintf("perf.%d.%06d", i%64, i) }
+		sub, err := e.dial(e.out)
+		if err != nil {
+			return nil, err
+		}
+		var lines strings.Builder
+		for i := range subjects {
+			fmt.Fprintf(&lines, "SUB %s.* %d\r\n", prefix(i), firstSID+i)
+		}
+		if err := sub.send(lines.String()); err != nil {
+			return nil, err
+		}
+		pub, err := e.dial(e.in)
+		if err != nil {
+			return nil, err
+		}
+		random, writes := rand.New(rand.NewPCG(1, 1)), max(1, n/perChunk)
+		prepared, left := make([][]byte, min(chunks, writes)), new(atomic.Int64)
+		for i := range writes {
+			chunk := &prepared[i%chunks]
+			for j := 0; i < chunks && j < perChunk; j++ {
+				*chunk = append(*chunk, pubLine(prefix(random.IntN(subjects))+".x", 16)...)
+			}
+			left.Add(int64(len(*chunk) + perChunk*len(" 100000")))
+		}
+		return e.timed(writes*perChunk,
+			func() error { return sub.drain(left) },
+			func() error { return repeat(writes, func(i int) error { return pub.write(prepared[i%chunks]) }) })
+	}
+}

@@ -1,0 +1,181 @@
+package main
+
+// Workloads in which a cluster rests, loses a server or gets one back.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// restingStreams creates n replicated streams and measures what they cost while nobody uses them.
+func restingStreams(e *env, n int) (figures, error) {
+	window := time.Duration(n) * 10 * time.Millisecond
+	js, err := e.jetStream()
+	if err != nil {
+		return nil, err
+	}
+	empty := e.usage()
+	for i := range n {
+		if _, err := e.createStream(js, jetstream.StreamConfig{Name: fmt.Sprint("R", i)}); err != nil {
+			return nil, err
+		}
+	}
+	if err := e.rest(window / 2); err != nil {
+		return nil, err
+	}
+	before, began := e.usage(), time.Now()
+	err = e.rest(window)
+	f := figures{}
+	if before.cpu > 0 {
+		f[idleCoreShare] = 100 * float64(e.usage().cpu-before.cpu) / float64(time.Since(began))
+	}
+	e.addMemory(f, memory, empty, 1<<20)
+	return f, err
+}
+
+// roles returns the server that leads a stream, and the others.
+func (e *env) roles(s jetstream.Stream) (leader *server, followers []*server, err error) {
+	info, err := s.Info(e.ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	i := slices.IndexFunc(e.servers, func(s *server) bool { return info.Cluster != nil && s.name == info.Cluster.Leader })
+	if i < 0 {
+		return nil, nil, fmt.Errorf("stream %s has no leader", info.Config.Name)
+	}
+	return e.servers[i], slices.Concat(e.servers[:i], e.servers[i+1:]), nil
+}
+
+// failover kills the leader of a stream with n messages, and measures until a publish on another
+// server is acknowledged.
+func failover(e *env, n int) (figures, error) {
+	s, err := e.filledStream(jetstream.FileStorage, n)
+	if err != nil {
+		return nil, err
+	}
+	leader, followers, err := e.roles(s)
+	if err != nil {
+		return nil, err
+	}
+	e.in = followers[0]
+	js, err := e.jetStream()
+	if err != nil {
+		return nil, err
+	}
+	if err := leader.process.Kill(); err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	err = retry(e.ctx, 5*time.Millisecond, func() error {
+		ctx, cancel := context.WithTimeout(e.ctx, 500*time.Millisecond)
+		defer cancel()
+		_, err := js.Publish(ctx, streamPrefix+"a", nil, jetstream.WithRetryAttempts(0))
+		return err
+	})
+	return figures{failoverTime: milliseconds(time.Since(began))}, err
+}
+
+// The load of catchUp.
+const (
+	catchUpBytes = 16 << 10 // of a message
+	catchUpRate  = 500      // messages per second
+)
+
+// catchUp lets a follower miss n messages, and measures the latency of a steady publisher before the
+// follower returns and while it catches up.
+func catchUp(e *env, n int) (figures, error) {
+	s, err := e.filledStream(jetstream.FileStorage, 0)
+	if err != nil {
+		return nil, err
+	}
+	leader, followers, err := e.roles(s)
+	if err != nil {
+		return nil, err
+	}
+	e.in = leader
+	c, err := e.dialPublisher()
+	if err != nil {
+		return nil, err
+	}
+	followers[0].stop()
+	if err := c.publishAll(n, 64, catchUpBytes); err != nil {
+		return nil, err
+	}
+	usual, err := c.publishSteadily(func(sent int) bool { return sent < min(n, 5*catchUpRate) })
+	if err != nil {
+		return nil, err
+	}
+	var current atomic.Bool
+	var during []time.Duration
+	began := time.Now()
+	if err := together(func() (err error) {
+		during, err = c.publishSteadily(func(int) bool { return !current.Load() })
+		return err
+	}, func() error {
+		defer current.Store(true)
+		return e.rejoin(followers[0], n)
+	}); err != nil {
+		return nil, err
+	}
+	f := figures{catchUpTime: milliseconds(time.Since(began)), usualLatency: percentile(usual, 99)}
+	f.addLatencies(during)
+	return f, nil
+}
+
+// rejoin starts a server and waits until its own replica has n messages. It may take any time as long
+// as the replica grows.
+func (e *env) rejoin(s *server, n int) error {
+	if err := s.start(e.ctx); err != nil {
+		return err
+	}
+	for stored := 0; stored < n; {
+		if err := retry(e.ctx, 50*time.Millisecond, func() error {
+			now, err := s.storedMessages()
+			if err == nil && now <= stored {
+				err = fmt.Errorf("the replica on %s stays at %d of %d messages", s.name, stored, n)
+			}
+			stored = max(stored, now)
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storedMessages asks a server's monitoring how many messages its replicas have.
+func (s *server) storedMessages() (int, error) {
+	client := http.Client{Timeout: stallTimeout}
+	response, err := client.Get("http://" + s.monitorAddr + "/jsz")
+	if err != nil {
+		return 0, err
+	}
+	defer response.Body.Close()
+	var jsz struct {
+		Messages int `json:"messages"`
+	}
+	err = json.NewDecoder(response.Body).Decode(&jsz)
+	return jsz.Messages, err
+}
+
+// publishSteadily publishes on a schedule while more says so, at least once, and returns how long
+// after its due time each message was acknowledged.
+func (c *conn) publishSteadily(more func(sent int) bool) (latencies []time.Duration, err error) {
+	line, plan := []byte(pubLine(streamPrefix+"a "+ackInbox, catchUpBytes)), newSchedule(catchUpRate)
+	for i := 0; i == 0 || more(i); i++ {
+		plan.await(i)
+		c.queued.Write(line)
+		if err := c.readAck(); err != nil {
+			return nil, err
+		}
+		latencies = append(latencies, time.Since(plan.due(i)))
+	}
+	return latencies, nil
+}

@@ -1,0 +1,136 @@
+package main
+
+// Workloads that write or read one stream.
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// streamPublish publishes to a stream over a raw connection.
+func streamPublish(storage jetstream.StorageType, outstanding, size int) load {
+	return func(e *env, n int) (figures, error) {
+		if _, err := e.filledStream(storage, 0); err != nil {
+			return nil, err
+		}
+		c, err := e.dialPublisher()
+		if err != nil {
+			return nil, err
+		}
+		return e.timed(n, func() error { return c.publishAll(n, outstanding, size) })
+	}
+}
+
+// streamFetch reads a stream in batches, and acknowledges each message.
+func streamFetch(e *env, n int) (figures, error) {
+	const batch = 500
+	s, err := e.filledStream(jetstream.FileStorage, n)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.CreateConsumer(e.ctx, jetstream.ConsumerConfig{Durable: "D", MaxAckPending: 10_000})
+	if err != nil {
+		return nil, err
+	}
+	return e.timed(n, func() error {
+		for left := n; left > 0; left -= batch {
+			if err := fetch(c, min(batch, left), jetstream.Msg.Ack); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// fetch passes exactly n messages of a consumer to handle.
+func fetch(c jetstream.Consumer, n int, handle func(jetstream.Msg) error) error {
+	batch, err := c.Fetch(n, jetstream.FetchMaxWait(stallTimeout))
+	if err != nil {
+		return err
+	}
+	got := 0
+	for m := range batch.Messages() {
+		if err := handle(m); err != nil {
+			return err
+		}
+		got++
+	}
+	if got < n {
+		return errors.Join(fmt.Errorf("fetched %d of %d messages", got, n), batch.Error())
+	}
+	return nil
+}
+
+// streamReplay reads a whole stream with an ordered consumer.
+func streamReplay(e *env, n int) (figures, error) {
+	s, err := e.filledStream(jetstream.FileStorage, n)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.OrderedConsumer(e.ctx, jetstream.OrderedConsumerConfig{})
+	if err != nil {
+		return nil, err
+	}
+	return e.timed(n, func() error {
+		var got atomic.Int64
+		reader, err := c.Consume(func(jetstream.Msg) { got.Add(1) }, jetstream.PullMaxMessages(5000))
+		if err != nil {
+			return err
+		}
+		defer reader.Stop()
+		return e.awaitCount(&got, n)
+	})
+}
+
+// streamFiltered reads single subjects of a stream. A server that scans the whole stream for them is
+// slower by orders of magnitude.
+func streamFiltered(e *env, n int) (figures, error) {
+	const consumers = 20
+	each := max(1, n/streamSubjects)
+	s, err := e.filledStream(jetstream.FileStorage, each*streamSubjects)
+	if err != nil {
+		return nil, err
+	}
+	return e.timed(consumers*each, workers(1, consumers, func(_, i int) error {
+		filter := fmt.Sprint(streamPrefix, i*streamSubjects/consumers)
+		c, err := s.OrderedConsumer(e.ctx, jetstream.OrderedConsumerConfig{FilterSubjects: []string{filter}})
+		if err != nil {
+			return err
+		}
+		return fetch(c, each, func(jetstream.Msg) error { return nil })
+	})...)
+}
+
+// streamRestart measures from stopping a server until it serves its stream's last message again.
+func streamRestart(e *env, n int) (figures, error) {
+	if _, err := e.filledStream(jetstream.FileStorage, n); err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	e.in.stop()
+	if err := e.in.start(e.ctx); err != nil {
+		return nil, err
+	}
+	js, err := e.jetStream()
+	if err != nil {
+		return nil, err
+	}
+	err = retry(e.ctx, time.Millisecond, func() error {
+		s, err := js.Stream(e.ctx, streamName)
+		if err != nil {
+			return err
+		}
+		if got := s.CachedInfo().State.Msgs; got != uint64(n) {
+			return fmt.Errorf("%d of %d messages after the restart", got, n)
+		}
+		_, err = s.GetMsg(e.ctx, uint64(n))
+		return err
+	})
+	f := figures{startTime: milliseconds(time.Since(began))}
+	e.addMemory(f, memory, resources{}, 1<<20)
+	return f, err
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// tick is the unit of processor time in /proc.
+const tick = 10 * time.Millisecond
+
+// processAttributes make a server end with this program, however that ends.
+func processAttributes() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+}
+
+// readUsage returns what a process has used, or zero if it has ended.
+func readUsage(pid int) resources {
+	// The process's clock has the id that clock_getcpuclockid(3) returns. The ticks of /proc would be
+	// too coarse: a million messages take only a few of them.
+	var clock unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &clock); err != nil {
+		return resources{}
+	}
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return resources{}
+	}
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	field := func(number int) int64 { // as numbered in proc_pid_stat(5), where the name is 2
+		n, _ := strconv.ParseInt(fields[number-3], 10, 64) // the kernel writes numbers
+		return n
+	}
+	return resources{
+		cpu:         time.Duration(clock.Nano()),
+		kernel:      time.Duration(field(15)) * tick,
+		memoryBytes: field(24) * int64(os.Getpagesize()),
+	}
+}
+
+// describeMachine returns the hardware and the system, without anything that names the host.
+func describeMachine() string {
+	text := fmt.Sprintf("%d cores", runtime.NumCPU())
+	info, _ := os.ReadFile("/proc/cpuinfo") // without it the description is shorter
+	if bytes.Contains(info, []byte(" hypervisor")) {
+		text = fmt.Sprintf("%d virtual cores", runtime.NumCPU())
+	}
+	if m := regexp.MustCompile(`(?m)^model name\s*: (.+)$`).FindSubmatch(info); m != nil {
+		text += " of " + strings.Join(strings.Fields(string(m[1])), " ")
+	}
+	var system unix.Sysinfo_t
+	if unix.Sysinfo(&system) == nil {
+		text += fmt.Sprintf(", %.0f GB", float64(system.Totalram)*float64(system.Unit)/(1<<30))
+	}
+	return text + ", linux/" + runtime.GOARCH
+}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// topology starts the servers of a workload, and sets where the load enters and leaves.
+type topology func(*env) error
+
+// syncInterval is the setting that says what an acknowledgement promises. The servers' defaults
+// differ, so they are compared with the same one.
+type syncInterval string
+
+const (
+	syncLater   syncInterval = `sync_interval: "2m"` // the default of nats-server
+	syncAlways  syncInterval = "sync_interval: always"
+	syncDefault syncInterval = ""
+)
+
+func oneServer(e *env) error { return e.addOnly("") }
+
+func (e *env) addOnly(config string) (err error) {
+	e.in, err = e.addServer("A", config)
+	e.out = e.in
+	return err
+}
+
+func oneStore(sync syncInterval) topology {
+	return func(e *env) error { return e.addOnly(e.jetStreamConfig("A", sync)) }
+}
+
+func (e *env) jetStreamConfig(server string, sync syncInterval) string {
+	if sync == syncLater && !e.binary.hasSyncInterval() {
+		sync = syncDefault
+	}
+	return fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n}", filepath.Join(e.dir, server), sync)
+}
+
+// threeStores is a cluster of three servers with JetStream.
+func threeStores(sync syncInterval) topology {
+	return func(e *env) error {
+		addrs, err := freeAddrs(6)
+		if err != nil {
+			return err
+		}
+		routes, monitors := addrs[:3], addrs[3:]
+		for i, name := range []string{"A", "B", "C"} {
+			config := fmt.Sprintf("http: %s\ncluster { name: C, listen: %s, routes: [nats://%s] }\n%s",
+				monitors[i], routes[i], strings.Join(routes, ", nats://"), e.jetStreamConfig(name, sync))
+			if e.out, err = e.addServer(name, config); err != nil {
+				return err
+			}
+			e.out.monitorAddr = monitors[i]
+		}
+		e.in = e.servers[0]
+		return e.awaitMetaLeader()
+	}
+}
+
+// linked is two servers. In their configurations $IN and $OUT stand for the addresses of the link.
+// The second one starts first.
+func linked(in, out string) topology {
+	return func(e *env) error {
+		addrs, err := freeAddrs(2)
+		if err != nil {
+			return err
+		}
+		fill := strings.NewReplacer("$IN", addrs[0], "$OUT", addrs[1]).Replace
+		if e.out, err = e.addServer("B", fill(out)); err != nil {
+			return err
+		}
+		e.in, err = e.addServer("A", fill(in))
+		return err
+	}
+}
+
+const bothGateways = "gateways: [{name: GA, url: nats://$IN}, {name: GB, url: nats://$OUT}]"
+
+var (
+	route    = linked("cluster { name: C, listen: $IN, routes: [nats://$OUT] }", "cluster { name: C, listen: $OUT }")
+	gateway  = linked("gateway { name: GA, listen: $IN, "+bothGateways+" }", "gateway { name: GB, listen: $OUT, "+bothGateways+" }")
+	leafnode = linked("leafnodes { remotes: [{url: nats://$OUT}] }", "leafnodes { listen: $OUT }")
+)
+
+// transports is one server that offers TLS beside plain connections, and WebSocket.
+func transports(e *env) error {
+	addrs, err := freeAddrs(1)
+	if err != nil {
+		return err
+	}
+	if err := writeCertificate(e.certificateFile()); err != nil {
+		return err
+	}
+	e.webSocketAddr = addrs[0]
+	return e.addOnly(fmt.Sprintf("tls { cert_file: %[1]q, key_file: %[1]q }\nallow_non_tls: true\nwebsocket { listen: %s, no_tls: true }",
+		e.certificateFile(), e.webSocketAddr))
+}
+
+func (e *env) certificateFile() string { return filepath.Join(e.dir, "server.pem") }
+
+// writeCertificate writes a self-signed certificate for the loopback address, and its key.
+func writeCertificate(file string) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{{127, 0, 0, 1}}}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
+	if err != nil {
+		return err
+	}
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return err
+	}
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
+	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
+	return os.WriteFile(file, text, 0o600)
+}

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"bytes"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// workload is one way of loading servers.
+type workload struct {
+	name, doc string
+	count     int // messages, or what else the load counts, at scale 1
+	topology  topology
+	load      load
+}
+
+// load measures n messages, or about as many, for any n from 1. It has no more subjects, streams or
+// consumers than that, so a small n is quick.
+type load func(e *env, n int) (figures, error)
+
+// payload is that of all messages for which no size is given.
+var payload = bytes.Repeat([]byte("x"), 128)
+
+var workloads = []workload{
+	{"startup", "exec to first PONG, and memory at rest", 1, oneServer, startup},
+	{"idle", "memory per idle connection, connection rate", 2000, oneServer, idleConnections},
+	{"pub-16", "one publisher, nobody listens, 16 B", 10_000_000, oneServer, publishOnly(16)},
+	{"pub-128", "one publisher, nobody listens, 128 B", 8_000_000, oneServer, publishOnly(128)},
+	{"p1s1-16", "1 publisher to 1 subscriber, 16 B", 5_000_000, oneServer, pubSub(1, 1, 16)},
+	{"p1s1-128", "1 publisher to 1 subscriber, 128 B", 4_000_000, oneServer, pubSub(1, 1, 128)},
+	{"p1s1-1k", "1 publisher to 1 subscriber, 1 KiB", 1_500_000, oneServer, pubSub(1, 1, 1024)},
+	{"p1s1-16k", "1 publisher to 1 subscriber, 16 KiB", 120_000, oneServer, pubSub(1, 1, 16384)},
+	{"p1s1-64k", "1 publisher to 1 subscriber, 64 KiB", 30_000, oneServer, pubSub(1, 1, 65536)},
+	{"p4s4-128", "4 publishers, each to its own subscriber", 4_000_000, oneServer, pubSub(4, 1, 128)},
+	{"fan10-128", "1 publisher to 10 subscribers", 8_000_000, oneServer, pubSub(1, 10, 128)},
+	{"fan100-128", "1 publisher to 100 subscribers", 10_000_000, oneServer, pubSub(1, 100, 128)},
+	{"fan100-4k", "1 publisher to 100 subscribers, 4 KiB", 1_000_000, oneServer, pubSub(1, 100, 4096)},
+	{"fan8-16k", "1 publisher to 8 subscribers, 16 KiB", 400_000, oneServer, pubSub(1, 8, 16384)},
+	{"subs-300k", "one connection subscribes to 300k subjects", 300_000, oneServer, subscriptions},
+	{"subjects-100k", "100k wildcard subscriptions hit at random", 2_000_000, oneServer, manySubjects(100_000)},
+	{"queue10-128", "1 publisher to a queue group of 10", 3_000_000, oneServer, queueGroup(10)},
+
+	{"req-1", "request/reply, one in flight", 20_000, oneServer, requests(1)},
+	{"req-64", "request/reply, 64 in flight", 400_000, oneServer, requests(64)},
+	{"headers", "messages with application headers", 3_000_000, oneServer, withHeader(appHeader)},
+	{"traceparent", "sampled traceparent, but the account traces nothing", 3_000_000, oneServer, withHeader(otelHeader)},
+	{"traced", "every message traced", 200_000, oneServer, traced},
+	{"rate-1k", "1,000 messages/s to one subscriber: latency and CPU at low load", 3_000, oneServer, fixedRate(1_000)},
+	{"rate-20k", "20,000 messages/s to one subscriber: latency from the scheduled time", 60_000, oneServer, fixedRate(20_000)},
+
+	{"route-128", "publisher and subscriber on two servers of a cluster", 2_000_000, route, pubSub(1, 1, 128)},
+	{"route-req-1", "request/reply across a route", 10_000, route, requests(1)},
+	{"route-traced", "every message traced across a route", 50_000, route, traced},
+	{"gateway-128", "publisher and subscriber in two clusters", 2_000_000, gateway, pubSub(1, 1, 128)},
+	{"leaf-128", "publisher at the spoke, subscriber at the hub", 2_000_000, leafnode, pubSub(1, 1, 128)},
+
+	{"js-sync-file", "publish, wait for the ack, one at a time; file store", 20_000, oneStore(syncLater), streamPublish(jetstream.FileStorage, 1, 128)},
+	{"js-async-file", "publish with 256 acks outstanding; file store", 400_000, oneStore(syncLater), streamPublish(jetstream.FileStorage, 256, 128)},
+	{"js-async-mem", "publish with 256 acks outstanding; memory store", 400_000, oneStore(syncLater), streamPublish(jetstream.MemoryStorage, 256, 128)},
+	{"js-async-1k", "publish 1 KiB with 256 acks outstanding; file store", 200_000, oneStore(syncLater), streamPublish(jetstream.FileStorage, 256, 1024)},
+	{"js-durable-1", "as js-sync-file with every ack on disk", 500, oneStore(syncAlways), streamPublish(jetstream.FileStorage, 1, 128)},
+	{"js-durable-256", "as js-async-file with every ack on disk", 20_000, oneStore(syncAlways), streamPublish(jetstream.FileStorage, 256, 128)},
+	{"js-fetch", "pull consumer, batches of 500, explicit acks; file store", 200_000, oneStore(syncLater), streamFetch},
+	{"js-replay", "ordered consumer replays a file stream", 500_000, oneStore(syncLater), streamReplay},
+	{"js-filtered", "20 consumers each replay one subject in a thousand", 500_000, oneStore(syncLater), streamFiltered},
+	{"js-recover", "restart on a file stream: until its last message is served", 1_000_000, oneStore(syncLater), streamRestart},
+	{"kv-put", "1 KV bucket, 10k keys, sync puts; file store", 20_000, oneStore(syncLater), application(keyValuePut)},
+
+	{"js-r3-256", "stream with three replicas, 256 acks outstanding", 200_000, threeStores(syncLater), streamPublish(jetstream.FileStorage, 256, 128)},
+	{"js-r3-1", "stream with three replicas, one publish at a time", 5_000, threeStores(syncLater), streamPublish(jetstream.FileStorage, 1, 128)},
+	{"js-r3-durable-256", "as js-r3-256 with every ack on disk", 20_000, threeStores(syncAlways), streamPublish(jetstream.FileStorage, 256, 128)},
+	{"js-r3-durable-1", "as js-r3-1 with every ack on disk", 500, threeStores(syncAlways), streamPublish(jetstream.FileStorage, 1, 128)},
+	{"js-r3-rest", "1,000 streams with three replicas that nobody uses", 1000, threeStores(syncLater), restingStreams},
+	{"js-r3-failover", "kill -9 of a stream's leader, until the next acknowledgement", 1000, threeStores(syncLater), failover},
+	{"js-r3-catch-up", "500 publishes/s of 16 KiB while a replica fetches 2 GB; each server's default sync", 131_072, threeStores(syncDefault), catchUp},
+
+	{"tls-128", "1 publisher to 1 subscriber over TLS, by a client library", 1_000_000, transports, libraryPubSub(overTLS, 1)},
+	{"tls-fan50", "1 publisher to 50 subscribers over TLS", 2_000_000, transports, libraryPubSub(overTLS, 50)},
+	{"ws-128", "1 publisher to 1 subscriber over WebSocket", 1_000_000, transports, libraryPubSub(overWebSocket, 1)},
+	{"ws-fan50", "1 publisher to 50 subscribers over WebSocket", 2_000_000, transports, libraryPubSub(overWebSocket, 50)},
+	{"streams-200", "200 streams, one waiting publisher each", 60_000, oneStore(syncLater), manyStreams(200)},
+	{"streams-200-durable", "as streams-200 with every ack on disk", 30_000, oneStore(syncAlways), manyStreams(200)},
+	{"streams-r3-50", "50 streams with three replicas, one waiting publisher each", 30_000, threeStores(syncLater), manyStreams(50)},
+	{"queue-work", "work queue: a publisher and 8 workers that confirm each job", 40_000, oneStore(syncLater), application(workQueue)},
+	{"queue-work-r3", "as queue-work with three replicas", 20_000, threeStores(syncLater), application(workQueue)},
+	{"consumers-500", "500 consumers, each with a subject of its own", 100_000, oneStore(syncLater), manyConsumers(500)},
+	{"consumer-churn", "create a consumer, fetch one message, delete it; 8 clients", 3_000, oneStore(syncLater), application(consumerChurn)},
+	{"consumer-churn-r3", "as consumer-churn on a stream with three replicas", 1_500, threeStores(syncLater), application(consumerChurn)},
+	{"kv-get", "8 readers of a bucket with 20k keys", 100_000, oneStore(syncLater), application(keyValueGet)},
+	{"object-mb", "put and get objects of 8 MB; the count is megabytes", 800, oneStore(syncLater), application(objects)},
+	{"object-mb-r3", "as object-mb with three replicas", 240, threeStores(syncLater), application(objects)},
+}
