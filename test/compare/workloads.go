@@ -50,6 +50,7 @@ var workloads = []workload{
 
 	{"route-128", "publisher and subscriber on two servers of a cluster", 2_000_000, route, pubSub(1, 1, 128)},
 	{"route-req-1", "request/reply across a route", 10_000, route, requests(1)},
+	{"route-req-64", "request/reply across a route, 64 in flight", 400_000, route, requests(64)},
 	{"route-traced", "every message traced across a route", 50_000, route, traced},
 	{"gateway-128", "publisher and subscriber in two clusters", 2_000_000, gateway, pubSub(1, 1, 128)},
 	{"leaf-128", "publisher at the spoke, subscriber at the hub", 2_000_000, leafnode, pubSub(1, 1, 128)},
