@@ -7,7 +7,7 @@ LDFLAGS  = -s -w -X github.com/midge-nats/midge/server.build=$(VERSION)
 # What these do is in .ci/target.
 CHECKS = test lint race random interop browser docker package platforms fuzz soak cover
 
-.PHONY: $(CHECKS) help demo check bench build pictures image planted man clean
+.PHONY: $(CHECKS) help demo check bench bench-compare build pictures image planted man clean
 
 help: ## what there is
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-20s %s\n", $$1, $$2}'
@@ -37,6 +37,11 @@ check: ## the quick part of lint: format, vet, and the rules in internal/lint
 
 bench: ## benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
+
+# $(value RUN) keeps the $ at the end of a regular expression.
+bench-compare: build ## measure beside nats-server and update docs/performance.md; RUN (a regexp), ROUNDS (5) and SCALE (1) shorten it
+	peer=$$(.ci/peers) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/performance.md \
+		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
 
 pictures: build ## take the pictures of the README anew, with chromium
 	MIDGE_PICTURES=$(CURDIR)/docs MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/browser
