@@ -38,8 +38,8 @@ func runWorkload(ctx context.Context, w workload, n int, b binary) (f figures, e
 		f, err = w.load(e, n)
 	}
 	for _, s := range e.servers {
-		if err != nil && s.hasExited() {
-			err = fmt.Errorf("%w\nserver %s has exited:\n%s", err, s.name, s.logTail())
+		if err != nil {
+			err = fmt.Errorf("%w\nthe log of server %s ends with:\n%s", err, s.name, s.logTail())
 		}
 	}
 	for _, closer := range slices.Backward(e.closers) {

@@ -173,7 +173,7 @@ func (c *conn) publishSteadily(more func(sent int) bool) (latencies []time.Durat
 		plan.await(i)
 		c.queued.Write(line)
 		if err := c.readAck(); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("steady publish %d: %w", i+1, err)
 		}
 		latencies = append(latencies, time.Since(plan.due(i)))
 	}

@@ -110,7 +110,7 @@ func (s *server) hasExited() bool {
 
 // logTail returns the last lines of the server's log.
 func (s *server) logTail() string {
-	const most = 5
+	const most = 10
 	log, err := os.ReadFile(s.file + ".log")
 	if err != nil {
 		return err.Error()

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
+	"unsafe"
 )
 
 // tick is the unit of processor time in /proc.
@@ -26,8 +25,8 @@ func processAttributes() *syscall.SysProcAttr {
 func readUsage(pid int) resources {
 	// The process's clock has the id that clock_getcpuclockid(3) returns. The ticks of /proc would be
 	// too coarse: a million messages take only a few of them.
-	var clock unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|2), &clock); err != nil {
+	var clock syscall.Timespec
+	if _, _, errno := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, uintptr(^pid<<3|2), uintptr(unsafe.Pointer(&clock)), 0); errno != 0 {
 		return resources{}
 	}
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
@@ -56,8 +55,8 @@ func describeMachine() string {
 	if m := regexp.MustCompile(`(?m)^model name\s*: (.+)$`).FindSubmatch(info); m != nil {
 		text += " of " + strings.Join(strings.Fields(string(m[1])), " ")
 	}
-	var system unix.Sysinfo_t
-	if unix.Sysinfo(&system) == nil {
+	var system syscall.Sysinfo_t
+	if syscall.Sysinfo(&system) == nil {
 		text += fmt.Sprintf(", %.0f GB", float64(system.Totalram)*float64(system.Unit)/(1<<30))
 	}
 	return text + ", linux/" + runtime.GOARCH
