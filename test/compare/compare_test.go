@@ -34,7 +34,7 @@ func TestEveryWorkloadRuns(t *testing.T) {
 	}
 	// Clusters mostly wait for their first election, so more run at once than t.Parallel would allow.
 	var running errgroup.Group
-	running.SetLimit(8)
+	running.SetLimit(4)
 	for _, w := range workloads {
 		running.Go(func() error {
 			t.Run(w.name, func(t *testing.T) { checkWorkload(t, w, o.binaries[0]) })

@@ -73,13 +73,18 @@ func failover(e *env, n int) (figures, error) {
 		return nil, err
 	}
 	began := time.Now()
-	err = retry(e.ctx, 5*time.Millisecond, func() error {
+	err = e.publishUntilAcknowledged(js, nil)
+	return figures{failoverTime: milliseconds(time.Since(began))}, err
+}
+
+// publishUntilAcknowledged repeats a publish that is refused or lost, as happens during an election.
+func (e *env) publishUntilAcknowledged(js jetstream.JetStream, data []byte) error {
+	return retry(e.ctx, 5*time.Millisecond, func() error {
 		ctx, cancel := context.WithTimeout(e.ctx, 500*time.Millisecond)
 		defer cancel()
-		_, err := js.Publish(ctx, streamPrefix+"a", nil, jetstream.WithRetryAttempts(0))
+		_, err := js.Publish(ctx, streamPrefix+"a", data, jetstream.WithRetryAttempts(0))
 		return err
 	})
-	return figures{failoverTime: milliseconds(time.Since(began))}, err
 }
 
 // The load of catchUp.
@@ -104,11 +109,15 @@ func catchUp(e *env, n int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	js, err := e.jetStream()
+	if err != nil {
+		return nil, err
+	}
 	followers[0].stop()
 	if err := c.publishAll(n, 64, catchUpBytes); err != nil {
 		return nil, err
 	}
-	usual, err := c.publishSteadily(func(sent int) bool { return sent < min(n, 5*catchUpRate) })
+	usual, err := e.publishSteadily(js, func(sent int) bool { return sent < min(n, 5*catchUpRate) })
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +125,7 @@ func catchUp(e *env, n int) (figures, error) {
 	var during []time.Duration
 	began := time.Now()
 	if err := together(func() (err error) {
-		during, err = c.publishSteadily(func(int) bool { return !current.Load() })
+		during, err = e.publishSteadily(js, func(int) bool { return !current.Load() })
 		return err
 	}, func() error {
 		defer current.Store(true)
@@ -167,13 +176,12 @@ func (s *server) storedMessages() (int, error) {
 
 // publishSteadily publishes on a schedule while more says so, at least once, and returns how long
 // after its due time each message was acknowledged.
-func (c *conn) publishSteadily(more func(sent int) bool) (latencies []time.Duration, err error) {
-	line, plan := []byte(pubLine(streamPrefix+"a "+ackInbox, catchUpBytes)), newSchedule(catchUpRate)
+func (e *env) publishSteadily(js jetstream.JetStream, more func(sent int) bool) (latencies []time.Duration, err error) {
+	data, plan := make([]byte, catchUpBytes), newSchedule(catchUpRate)
 	for i := 0; i == 0 || more(i); i++ {
 		plan.await(i)
-		c.queued.Write(line)
-		if err := c.readAck(); err != nil {
-			return nil, fmt.Errorf("steady publish %d: %w", i+1, err)
+		if err := e.publishUntilAcknowledged(js, data); err != nil {
+			return nil, err
 		}
 		latencies = append(latencies, time.Since(plan.due(i)))
 	}
