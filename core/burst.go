@@ -35,7 +35,6 @@ type burst struct {
 	count   int               // messages in waiting
 	bytes   int               // total length of waiting
 	size    int               // header blocks and payloads in it
-	largest int               // header block and payload of one message in it
 }
 
 // maxBurst is the number of messages that a burst buffers: a full read, unless they are very small.
@@ -105,7 +104,6 @@ func (p *Publisher) addToBurst(msg *protocol.Parser) {
 	b.count++
 	b.bytes += len(msg.Rest)
 	b.size += msg.Size
-	b.largest = max(b.largest, msg.Size)
 }
 
 // endBurst delivers the buffered messages and ends the burst.

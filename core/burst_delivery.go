@@ -32,7 +32,7 @@ func (p *Publisher) deliverBurst() {
 	}
 	clear(b.waiting[:b.count])
 	burstBuffers.Put(b.waiting)
-	b.waiting, b.count, b.bytes, b.size, b.largest = nil, 0, 0, 0, 0
+	b.waiting, b.count, b.bytes, b.size = nil, 0, 0, 0
 }
 
 // deliverTogether queues the buffered messages for a client's subscription. It returns false,
@@ -67,7 +67,7 @@ func (p *Publisher) sendTogether(t *linkTarget) bool {
 	if b.headers {
 		line.HdrText, sizes = placeholderSize, len(placeholderSize)+len(" ")+len(crlf)
 	}
-	if !c.acceptsPayload(b.largest) || !line.WellFormed() || line.ArgBytes()+maxSizesBytes > c.maxLine() {
+	if !b.fitsPayloadLimit(c) || !line.WellFormed() || line.ArgBytes()+maxSizesBytes > c.maxLine() {
 		return false
 	}
 	p.textScratch = c.style(p.textScratch[:0], line)
@@ -75,6 +75,21 @@ func (p *Publisher) sendTogether(t *linkTarget) bool {
 		return false
 	}
 	b.account.stats.links[c.Kind().linkGroup()].addMany(b.count, b.size)
+	return true
+}
+
+// fitsPayloadLimit reports whether the other server of a link surely accepts the size of each buffered
+// message. Mostly it would accept all of them in one. Otherwise each is judged with the few bytes that
+// frame it, so one that is just below the limit is left to the exact check of a single delivery.
+func (b *burst) fitsPayloadLimit(c *Conn) bool {
+	if c.acceptsPayload(b.size) {
+		return true
+	}
+	for _, rest := range b.waiting[:b.count] {
+		if !c.acceptsPayload(len(rest)) {
+			return false
+		}
+	}
 	return true
 }
 

@@ -18,24 +18,29 @@ func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 // written to. [client.md 1]
 func isSeparator(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
-// tokenEnd returns the index of the first separator in b at or behind i, or
-// len(b).
-//
-// Eight bytes are looked at at once: subtracting 0x21 from each borrows into
-// the top bit exactly where a byte below 0x21 comes first, and bytes that had
-// the top bit set are masked out. Other control characters also stop the scan
-// and are stepped over: they may be part of a subject.
-func tokenEnd(b []byte, i int) int {
+// lowBytes looks at eight bytes at once. It returns 0 if none is below 0x21, as
+// separators are. Otherwise its lowest set bit is in the first such byte:
+// subtracting 0x21 from each borrows into the top bit exactly there, and bytes
+// that had the top bit set are masked out.
+func lowBytes(w uint64) uint64 {
 	const ones, tops = 0x0101010101010101, 0x8080808080808080
+	return (w - 0x21*ones) &^ w & tops
+}
+
+// tokenEnd returns the index of the first separator in b at or behind i, or
+// len(b). Other control characters also stop the scan and are stepped over:
+// they may be part of a subject.
+func tokenEnd(b []byte, i int) int {
 	for {
 		for i+8 <= len(b) {
-			w := binary.LittleEndian.Uint64(b[i:])
-			hit := (w - 0x21*ones) &^ w & tops
+			hit := lowBytes(binary.LittleEndian.Uint64(b[i:]))
 			if hit == 0 {
 				i += 8
 				continue
 			}
-			i += bits.TrailingZeros64(hit) >> 3
+			if i += bits.TrailingZeros64(hit) >> 3; b[i] == ' ' {
+				return i
+			}
 			break
 		}
 		for i < len(b) && b[i] > ' ' {

@@ -40,3 +40,24 @@ func BenchmarkAppendMsg(b *testing.B) {
 		dst = AppendMsg(dst[:0], subject, sid, nil, size)
 	}
 }
+
+// BenchmarkRepeat reads a message that continues a burst.
+func BenchmarkRepeat(b *testing.B) {
+	input := []byte("PUB orders.new 128\r\n" + strings.Repeat("x", 128) + "\r\n")
+	p := clientParser()
+	if _, _, err := p.Next(input); err != nil {
+		b.Fatal(err)
+	}
+	lead := p.Lead()
+	for b.Loop() {
+		p.Repeat(input, lead, false)
+	}
+}
+
+// BenchmarkWellFormed is the check of each request that goes over a link.
+func BenchmarkWellFormed(b *testing.B) {
+	m := &LinkMsg{Account: []byte("$G"), Subject: []byte("orders.new"), Reply: []byte("_INBOX.4Gf7Yq0lmNcRt2VwXzAb9K.k3Jd82Lq")}
+	for b.Loop() {
+		m.WellFormed()
+	}
+}

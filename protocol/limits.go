@@ -3,6 +3,7 @@ package protocol
 // Hot path.
 
 import (
+	"encoding/binary"
 	"math"
 	"strings"
 )
@@ -32,7 +33,28 @@ func HasSeparator(s string) bool { return strings.ContainsAny(s, " \t\r\n") }
 // WellFormed reports whether the other server would read the same arguments from the control line.
 // The names of queue groups come from control lines, and are not checked again.
 func (m *LinkMsg) WellFormed() bool {
+	if !hasLowByte(m.Subject) && !hasLowByte(m.Reply) && !hasLowByte(m.Origin) && !hasLowByte(m.Account) {
+		return len(m.Subject) > 0
+	}
 	return len(m.Subject) > 0 && isOneArg(m.Subject) && isOneArg(m.Reply) && isOneArg(m.Origin) && isOneArg(m.Account)
+}
+
+// hasLowByte reports whether b has a blank or a control character. It is quicker
+// than tokenEnd for an argument that fills its slice: the last eight bytes overlap those before them.
+func hasLowByte(b []byte) bool {
+	if len(b) < 8 {
+		for _, c := range b {
+			if c <= ' ' {
+				return true
+			}
+		}
+		return false
+	}
+	hit := lowBytes(binary.LittleEndian.Uint64(b[len(b)-8:]))
+	for ; len(b) > 8; b = b[8:] {
+		hit |= lowBytes(binary.LittleEndian.Uint64(b))
+	}
+	return hit != 0
 }
 
 func isOneArg(b []byte) bool { return len(b) == 0 || tokenEnd(b, 0) == len(b) }

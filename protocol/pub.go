@@ -75,7 +75,7 @@ func (p *Parser) quickPlain(buf []byte, args, head int) int {
 	total := end + 2 + size + 2
 	if subjectEnd == head || buf[subjectEnd] != ' ' || end-args > p.limit() ||
 		p.limitsPayload() && int64(size) > p.MaxPayload ||
-		total > len(buf) || buf[total-2] != '\r' || buf[total-1] != '\n' {
+		!isLineEnd(buf, total-2) {
 		return 0
 	}
 	p.Subject = buf[head:subjectEnd:subjectEnd]
@@ -88,23 +88,20 @@ func (p *Parser) quickPlain(buf []byte, args, head int) int {
 }
 
 // quickSize parses digits followed by CRLF; end is the index of the CR, or 0
-// if there is something else at i.
+// if there is something else at i. It is just small enough to be inlined.
 func quickSize(buf []byte, i int) (size, end int) {
-	start := i
-	for i < len(buf) {
-		d := buf[i] - '0'
-		if d > 9 {
-			break
-		}
-		size = size*10 + int(d)
-		if i++; i-start > maxDigits {
-			return 0, 0
-		}
+	for end = i; uint(end) < uint(len(buf)) && buf[end]-'0' <= 9; end++ {
+		size = size*10 + int(buf[end]-'0')
 	}
-	if i == start || i+1 >= len(buf) || buf[i] != '\r' || buf[i+1] != '\n' {
+	if uint(end-i-1) >= maxDigits || !isLineEnd(buf, end) { // no digit, or too many
 		return 0, 0
 	}
-	return size, i
+	return size, end
+}
+
+// isLineEnd reports whether buf has CRLF at i.
+func isLineEnd(buf []byte, i int) bool {
+	return i+1 < len(buf) && buf[i] == '\r' && buf[i+1] == '\n'
 }
 
 // quickHPub does for HPUB what quickPub does for PUB:
@@ -137,7 +134,7 @@ func (p *Parser) quickHPub(buf []byte) int {
 	total := end + 2 + size + 2
 	if subjectEnd == head || buf[subjectEnd] != ' ' || end-head > p.limit() || hdr == 0 || hdr > size ||
 		p.MaxPayload >= 0 && int64(size) > p.MaxPayload ||
-		total > len(buf) || buf[total-2] != '\r' || buf[total-1] != '\n' {
+		!isLineEnd(buf, total-2) {
 		return 0
 	}
 	p.Subject = buf[head:subjectEnd:subjectEnd]

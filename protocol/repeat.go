@@ -40,7 +40,7 @@ func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	total := end + 2 + size + 2
 	if end == 0 || headers && hdr == 0 || hdr > size || end > p.limit() ||
 		p.limitsPayload() && int64(size) > p.MaxPayload ||
-		total > len(buf) || buf[total-2] != '\r' || buf[total-1] != '\n' {
+		!isLineEnd(buf, total-2) {
 		return 0
 	}
 	p.HdrLen, p.Size = hdr, size
