@@ -173,9 +173,9 @@ func (t *tenant) admitReservation(c, old *api.StreamConfig) *api.Error {
 // admitToServer is the server's part of admitBytes.
 func (t *tenant) admitToServer(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
-	kind, limit := api.FileStorage, t.engine.opts.MaxStore
+	kind, limit := api.FileStorage, t.engine.Capacity().MaxStore
 	if c.Storage == api.MemoryStorage {
-		kind, limit = api.MemoryStorage, t.engine.opts.MaxMemory
+		kind, limit = api.MemoryStorage, t.engine.Capacity().MaxMemory
 	}
 	if here <= 0 || limit <= 0 {
 		return nil

@@ -137,10 +137,10 @@ func (sh *sharing) leaveServers() {
 // describePlace returns what others need to know for placing streams here.
 func (sh *sharing) describePlace() cluster.Place {
 	e := sh.engine
-	st := e.stats()
-	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: e.opts.Tags, UniqueTag: e.opts.UniqueTag, Draining: sh.draining.Load(), DiskFull: e.reserve.IsFull()}
-	p.Memory = e.opts.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
-	p.File = e.opts.MaxStore - int64(max(st.ReservedStorage, st.Storage))
+	st, c := e.stats(), e.Capacity()
+	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTag: e.opts.UniqueTag, Draining: sh.draining.Load(), DiskFull: e.reserve.IsFull()}
+	p.Memory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
+	p.File = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, t := range e.tenantList() {
 		p.Streams += len(t.listUnsorted())
 	}

@@ -114,6 +114,7 @@ func (s *Server) applyOptions(old, next *Options, st *setup) {
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
+	s.reloadCapacity(next)
 	if err := s.enableJetStream(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}

@@ -1,0 +1,19 @@
+package server
+
+// reloadCapacity applies the storage limits and the tags of a reload to JetStream. A limit that is not
+// configured keeps the value that was computed at the start. [C-18]
+func (s *Server) reloadCapacity(next *Options) {
+	e := s.jetstream.Load()
+	if e == nil {
+		return
+	}
+	c := e.Capacity()
+	if next.JetStreamMaxMemory > 0 {
+		c.MaxMemory = next.JetStreamMaxMemory
+	}
+	if next.JetStreamMaxStore > 0 {
+		c.MaxStore = next.JetStreamMaxStore
+	}
+	c.Tags = next.Tags
+	e.SetCapacity(c)
+}

@@ -1,0 +1,45 @@
+package jetstream_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// A reload that raises the server's storage limits makes room for streams and their messages. [C-18] [J-126]
+func TestReloadRaisesStorageLimits(t *testing.T) {
+	t.Parallel()
+	for storage, full := range map[jetstream.StorageType]int{jetstream.FileStorage: 10047, jetstream.MemoryStorage: 10028} {
+		dir := t.TempDir()
+		config := func(limit string) string {
+			return fmt.Sprintf("jetstream { store_dir: %q, max_file_store: %s, max_memory_store: %[2]s }", dir, limit)
+		}
+		srv := harness.StartEmbedded(t, config("64KB"))
+		js := must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv)))
+		stream := jetstream.StreamConfig{Name: "S", Storage: storage, MaxBytes: 512 << 10}
+		if _, err := js.CreateStream(t.Context(), stream); !isError(err, full) {
+			t.Fatalf("%v before the reload: %v", storage, err)
+		}
+		srv.Reload(t, config("1MB"))
+		must[jetstream.Stream](t)(js.CreateStream(t.Context(), stream))
+		must[*jetstream.PubAck](t)(js.Publish(t.Context(), "S", make([]byte, 128<<10)))
+	}
+}
+
+// Streams are placed by the tags that a reload has given a server. [C-18] [JC-30]
+func TestReloadChangesPlacementTags(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, 3, 0)
+	stream := jetstream.StreamConfig{Name: "S", Placement: &jetstream.Placement{Tags: []string{"ssd"}}}
+	if _, err := s.clients[0].CreateStream(t.Context(), stream); !isError(err, 10005) {
+		t.Fatalf("before the reload: %v", err)
+	}
+	s.servers[2].Reload(t, s.config(2)+"\nserver_tags: ssd")
+	st := eventually(t, "the stream is placed", func() (jetstream.Stream, error) { return s.clients[0].CreateStream(t.Context(), stream) })
+	if at := st.CachedInfo().Cluster.Leader; at != "N3" {
+		t.Errorf("the stream is on %s, want N3", at)
+	}
+}
