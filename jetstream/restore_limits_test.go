@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/klauspost/compress/s2"
 
@@ -396,16 +397,18 @@ func TestRestoreFreesTheDiskOfDeletedMessages(t *testing.T) {
 		}
 		files = append(files, tarFile{name: fmt.Sprint("msgs/", n+1, ".blk"), data: block})
 	}
-	disk := vfs.NewMem()
-	b := startBench(t, disk, nil)
-	must(t, b.restore(streamConfig{"name": "S"}, tarOf(t, files...)))
-	used := 0
-	for _, file := range disk.Files() {
-		if strings.Contains(file, "/S/") {
-			used += len(disk.Bytes(file))
+	synctest.Test(t, func(t *testing.T) { // no timeout runs while the restore computes
+		disk := vfs.NewMem()
+		b := startBench(t, disk, nil)
+		must(t, b.restore(streamConfig{"name": "S"}, tarOf(t, files...)))
+		used := 0
+		for _, file := range disk.Files() {
+			if strings.Contains(file, "/S/") {
+				used += len(disk.Bytes(file))
+			}
 		}
-	}
-	if s, err := b.streamInfo("S"); err != nil || s.State.Messages != blocks || used > 48<<20 {
-		t.Errorf("%d MB on disk for %+v, %v", used>>20, s.State, err)
-	}
+		if s, err := b.streamInfo("S"); err != nil || s.State.Messages != blocks || used > 48<<20 {
+			t.Errorf("%d MB on disk for %+v, %v", used>>20, s.State, err)
+		}
+	})
 }

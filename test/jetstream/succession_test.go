@@ -106,6 +106,11 @@ func TestStaleReplicasAfterTheMetaGroupIsLost(t *testing.T) {
 	s := startSharing(t, 3, 0)
 	s.fill(s.clients[0], "ONE", 3)
 	s.fill(s.clients[0], "TWO", 3)
+	harness.Until(t, "N3 has applied all messages", func() bool { // a current replica may have the last one only in its log
+		var page struct{ Messages int }
+		harness.GetJSON(t, s.servers[2], "/jsz", &page)
+		return page.Messages == 2*fillCount
+	})
 	s.stop(2)
 	for name, replicas := range map[string]int{"ONE": 1, "TWO": 2} {
 		s.expectCode(s.conns[0], "STREAM.UPDATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":%d}`, name, replicas), 0)
