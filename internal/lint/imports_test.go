@@ -190,6 +190,7 @@ var graph = []layer{
 	},
 	{packages: []string{"internal/garbage", "internal/lint", "internal/testsum", "internal/tooltests", "internal/crosscheck", "internal/logtest", "internal/seedtest"}},
 	{packages: []string{"internal/storetest"}, may: []string{"internal/subject", "jetstream/store"}},
+	{packages: []string{"test/conformance"}, may: []string{"test/harness", compress, nkeys}},
 	{packages: []string{"test/..."}, may: []string{"...", natsgo}, never: []string{module + "/cmd"}},
 }
 

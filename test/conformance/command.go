@@ -1,0 +1,219 @@
+package conformance
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxOutputLines bounds what is shown of a command's stdout or stderr.
+const maxOutputLines = 40
+
+// cliSpec is a run of the program under test with other arguments than a server's.
+type cliSpec struct {
+	Args  []string          `json:"args"`
+	Env   map[string]string `json:"env"`
+	Match []string          `json:"match"`
+	Sort  bool              `json:"sort"`
+	Until string            `json:"until"`
+	End   string            `json:"end"`
+	Files []string          `json:"files"`
+	After []string          `json:"after"`
+}
+
+type logSpec struct {
+	Server string   `json:"server"`
+	Match  []string `json:"match"`
+	Sort   bool     `json:"sort"`
+}
+
+type fileSpec struct {
+	Path  string   `json:"path"`
+	Pick  []string `json:"pick"`
+	Match []string `json:"match"`
+}
+
+// command runs the program and shows its exit code, output and files.
+func (r *run) command(spec cliSpec) any {
+	r.serial++
+	stdout, stderr := r.path(fmt.Sprintf("%d.stdout", r.serial)), r.path(fmt.Sprintf("%d.stderr", r.serial))
+	p := r.launch(r.programs.main, spec.Args, spec.Env, stdout, stderr)
+	pid := p.cmd.Process.Pid
+	shown := make(map[string]any)
+	if spec.Until != "" {
+		ready := regexp.MustCompile(r.expand(spec.Until))
+		r.await(func() error {
+			if output := readText(stdout) + readText(stderr); p.running() && !ready.MatchString(output) {
+				return fmt.Errorf("the output does not match %q:\n%s", ready, output)
+			}
+			return nil
+		})
+		shown["was"] = "exited"
+		if p.running() {
+			shown["was"] = "ready"
+			r.awaitFiles(spec.Files)
+		}
+	} else if !closedInTime(p.ended) {
+		r.fatalf("still running:\n%s%s", readText(stdout), readText(stderr))
+	}
+	r.showFiles(shown, "files", spec.Files, pid)
+	shown["exit"] = r.stop(p, endSignals[cmp.Or(spec.End, "term")])
+	r.showFiles(shown, "after", spec.After, pid)
+	for key, file := range map[string]string{"stdout": stdout, "stderr": stderr} {
+		if lines := r.outputLines(spec, readText(file), pid); len(lines) > 0 {
+			shown[key] = lines
+		}
+	}
+	return shown
+}
+
+// awaitFiles waits until something is written for each pattern.
+func (r *run) awaitFiles(patterns []string) {
+	for _, pattern := range patterns {
+		r.await(func() error {
+			if names := r.glob(pattern); len(names) == 0 || readText(names[0]) == "" {
+				return fmt.Errorf("no file %s", pattern)
+			}
+			return nil
+		})
+	}
+}
+
+func (r *run) showFiles(shown map[string]any, key string, patterns []string, pid int) {
+	files := make(map[string]any)
+	for _, pattern := range patterns {
+		files[pattern] = r.files(fileSpec{Path: pattern}, pid)
+		shown[key] = files
+	}
+}
+
+func (r *run) outputLines(spec cliSpec, output string, pid int) []string {
+	lines := r.lines(output, spec.Match, pid)
+	for i, line := range lines {
+		if !ipv4Address.MatchString(line) { // which looks like a version
+			lines[i] = versionNumber.ReplaceAllString(line, "<version>")
+		}
+		if spec.Sort {
+			lines[i] = strings.TrimPrefix(lines[i], "<bin>: ") // only the first line has it
+		}
+	}
+	if spec.Sort {
+		slices.Sort(lines)
+	}
+	if len(lines) > maxOutputLines {
+		return append(lines[:maxOutputLines], "...")
+	}
+	return lines
+}
+
+func (r *run) glob(pattern string) []string {
+	names, err := filepath.Glob(r.path(r.expand(pattern)))
+	r.check(err)
+	return names
+}
+
+// files shows the files that match a pattern. pid is that of their writer, if it is
+// none of the servers.
+func (r *run) files(spec fileSpec, pid int) any {
+	var files []any
+	for _, name := range r.glob(spec.Path) {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			return "unreadable"
+		}
+		file := map[string]any{"name": r.neutral(filepath.Base(name))}
+		if v, err := decode([]byte(r.neutral(string(text)))); err == nil && isStructured(text) {
+			if len(spec.Pick) > 0 {
+				v = pick(v, spec.Pick)
+			}
+			file["json"] = v
+		} else {
+			file["lines"] = r.lines(string(text), spec.Match, pid)
+			if spec.Match == nil && len(text) > 0 && text[len(text)-1] != '\n' {
+				file["no_newline"] = true
+			}
+		}
+		files = append(files, file)
+	}
+	if files == nil {
+		return "none"
+	}
+	return files
+}
+
+// log shows the lines that a server has logged since the last log step.
+func (r *run) log(spec logSpec) any {
+	if len(spec.Match) == 0 {
+		spec.Match = []string{`Reload|reload`, `\[ERR\]`, `\[FTL\]`}
+	}
+	s := r.server(spec.Server)
+	text := s.log()
+	s.logRead = strings.LastIndexByte(text, '\n') + 1
+	lines := r.lines(text[s.logSeen:s.logRead], spec.Match, 0)
+	if spec.Sort {
+		slices.Sort(lines)
+	}
+	return append([]string{}, lines...)
+}
+
+// markLog makes the next log step start where this one has ended.
+func (s *server) markLog() { s.logSeen = s.logRead }
+
+// What differs from run to run in printed text.
+var (
+	logPrefix     = regexp.MustCompile(`^\[\d+\] (\d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d+ )?`)
+	connLabel     = regexp.MustCompile(`127\.0\.0\.1:\d+ - [a-z]+:\d+`)
+	portsFileName = regexp.MustCompile(`[A-Za-z0-9.-]+_\d+\.ports`)
+	localAddress  = regexp.MustCompile(`\b(127\.0\.0\.1|0\.0\.0\.0):\d{4,5}\b`)
+	configDigest  = regexp.MustCompile(`sha256:[0-9a-f]{64}`)
+	versionNumber = regexp.MustCompile(`\bv?\d+\.\d+\.\d+(-[0-9A-Za-z.]+)?\b`)
+	ipv4Address   = regexp.MustCompile(`\b\d+\.\d+\.\d+\.\d+\b`)
+)
+
+// lines returns the lines of a text that are not empty and match one of the
+// expressions, if there are any, without what differs from run to run.
+func (r *run) lines(text string, match []string, pid int) (lines []string) {
+	wanted := regexp.MustCompile(strings.Join(match, "|"))
+	pids := map[string]string{strconv.Itoa(pid): "<pid>"}
+	for name, s := range r.servers {
+		pids[s.variables["pid"]] = "<" + name + ".pid>"
+	}
+	for line := range strings.Lines(r.neutral(text)) {
+		line = logPrefix.ReplaceAllString(strings.TrimRight(line, "\r\n"), "")
+		if strings.TrimSpace(line) != "" && wanted.MatchString(line) {
+			lines = append(lines, cmp.Or(pids[line], line))
+		}
+	}
+	return lines
+}
+
+// neutral replaces the run's directory, ports, digests, server ids and the name of
+// the program.
+func (r *run) neutral(text string) string {
+	text = strings.NewReplacer(r.dir+"/", "", r.dir, ".", r.programs.main, "<bin>").Replace(text)
+	text = connLabel.ReplaceAllString(text, "<conn>")
+	text = portsFileName.ReplaceAllString(text, "<bin>_<pid>.ports")
+	text = localAddress.ReplaceAllStringFunc(text, r.addressName)
+	text = configDigest.ReplaceAllString(text, "<digest>")
+	text = serverID.ReplaceAllString(text, "<server id>")
+	program := regexp.MustCompile(`\b(` + regexp.QuoteMeta(filepath.Base(r.programs.main)) + `|midge|nats-server)\b`)
+	return program.ReplaceAllString(text, "<bin>")
+}
+
+// addressName replaces the port of an address by whose listener it is.
+func (r *run) addressName(address string) string {
+	host, port, _ := strings.Cut(address, ":")
+	for _, variables := range r.variables {
+		for _, listener := range listeners {
+			if name := variables["name"]; strings.HasSuffix(variables[listener], ":"+port) {
+				return fmt.Sprintf("%s:<%s.%s>", host, cmp.Or(r.names.roles[name], name), listener)
+			}
+		}
+	}
+	return host + ":<port>"
+}

@@ -1,0 +1,125 @@
+package conformance
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxHopDepth ends the walk through traces whose hops form a cycle.
+const maxHopDepth = 12
+
+// hopTree is the trace messages of one traced message.
+type hopTree struct {
+	byHop      map[string]*trace // by hop as received
+	renumbered map[string]string // the same to the hop in the outcome
+}
+
+// renumberHops numbers the hops by what happened behind them, and returns the new
+// number of each. Which of several remotes gets which number is the server's choice;
+// that the numbers are 1 to n below the parent's is not, and is checked. The traces
+// of several messages stay as they are.
+func renumberHops(traces []*trace) map[string]string {
+	tree := hopTree{byHop: make(map[string]*trace), renumbered: make(map[string]string)}
+	for _, t := range traces {
+		if tree.byHop[t.hop] != nil {
+			return nil
+		}
+		tree.byHop[t.hop] = t
+	}
+	origin := tree.byHop[""]
+	if origin == nil {
+		return nil
+	}
+	tree.renumber(origin, 0)
+	for _, t := range traces {
+		if t.renumbered != "" {
+			asObject(t.request()["header"])[hopHeader] = []any{t.renumbered}
+			t.resize(len(t.renumbered) - len(t.hop))
+		}
+		// A new number can change the sorted place of an event.
+		sortRuns(t.events(), func(event any) string {
+			if asObject(event)["hop"] == nil {
+				return ""
+			}
+			return "hop"
+		})
+	}
+	return tree.renumbered
+}
+
+// renumber gives new numbers to the hops that leave t, and to all behind them.
+func (tree hopTree) renumber(t *trace, depth int) {
+	events := t.hopEvents()
+	var received, proper []string
+	signatures := make(map[string]string)
+	for i, event := range events {
+		hop := asString(event["hop"])
+		received, proper = append(received, hop), append(proper, childHop(t.hop, i))
+		signatures[hop] = tree.eventSignature(event, depth)
+	}
+	slices.Sort(received)
+	slices.Sort(proper)
+	if !slices.Equal(received, proper) {
+		t.shown["hop_error"] = received
+	}
+	slices.SortStableFunc(events, func(a, b map[string]any) int {
+		return cmp.Compare(signatures[asString(a["hop"])], signatures[asString(b["hop"])])
+	})
+	for i, event := range events {
+		hop, renumbered := asString(event["hop"]), childHop(t.renumbered, i)
+		tree.renumbered[hop], event["hop"] = renumbered, renumbered
+		if child := tree.byHop[hop]; child != nil && child != t && depth < maxHopDepth {
+			child.renumbered = renumbered
+			tree.renumber(child, depth+1)
+		}
+	}
+}
+
+// eventSignature describes an event and all that followed from it, without numbers.
+func (tree hopTree) eventSignature(event map[string]any, depth int) string {
+	return canonical(without(event, "hop")) + tree.traceSignature(tree.byHop[asString(event["hop"])], depth+1)
+}
+
+func (tree hopTree) traceSignature(t *trace, depth int) string {
+	if t == nil || depth > maxHopDepth {
+		return "-"
+	}
+	shown, request := maps.Clone(t.shown), maps.Clone(t.request())
+	request["header"] = without(asObject(request["header"]), hopHeader)
+	var events []any
+	for _, event := range t.events() {
+		events = append(events, without(asObject(event), "hop"))
+	}
+	shown["request"], shown["events"] = request, events
+	var children []string
+	for _, event := range t.hopEvents() {
+		children = append(children, tree.eventSignature(event, depth))
+	}
+	slices.Sort(children)
+	return canonical(shown) + strings.Join(children, "|")
+}
+
+// hopEvents returns the events in which the message left for another server.
+func (t *trace) hopEvents() (events []map[string]any) {
+	for _, event := range t.events() {
+		if event := asObject(event); asString(event["hop"]) != "" {
+			events = append(events, event)
+		}
+	}
+	return events
+}
+
+// childHop returns the hop of the i-th remote, counted from 0.
+func childHop(parent string, i int) string {
+	return strings.TrimPrefix(parent+"."+strconv.Itoa(i+1), ".")
+}
+
+// compareHops orders hops depth first.
+func compareHops(a, b string) int {
+	return slices.CompareFunc(strings.Split(a, "."), strings.Split(b, "."), func(a, b string) int {
+		return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+	})
+}

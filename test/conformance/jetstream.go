@@ -1,0 +1,200 @@
+package conformance
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	apiPrefix = "$JS.API"
+
+	// errCodeUnavailable is "JetStream system temporarily unavailable".
+	errCodeUnavailable = 10008
+
+	// askAgainAfter is how long a request that may be repeated waits for its
+	// response. A group without a leader leaves requests unanswered.
+	askAgainAfter = time.Second
+)
+
+// jsSpec is a request to the JetStream API.
+type jsSpec struct {
+	Conn   string          `json:"conn"`
+	API    string          `json:"api"`
+	Prefix string          `json:"prefix"`
+	Body   json.RawMessage `json:"body"`
+	Pick   []string        `json:"pick"`
+}
+
+// errorPaths are compared in every response of the API.
+var errorPaths = []string{"error.code", "error.err_code", "error.description"}
+
+// jetStream returns the picked members of a response. A request that changes
+// something is sent again only if nobody got it, or if until says so.
+func (r *run) jetStream(spec jsSpec, until condition, onlyReads bool) any {
+	c := r.conn(spec.Conn)
+	subject, body := r.expand(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expand(string(spec.Body))
+	limit := patience
+	if onlyReads {
+		limit = askAgainAfter
+	} else if len(until) > 0 {
+		limit = 5 * askAgainAfter
+	}
+	return pick(r.awaitCondition(until, func() (any, error) {
+		data, err := r.ask(c, subject, body, limit)
+		if err != nil {
+			return nil, err
+		}
+		response, err := decode(data)
+		return r.names.withRoles(response), err
+	}), slices.Concat(errorPaths, spec.Pick))
+}
+
+// ask returns the payload of the first response to a request. No outcome shows it.
+func (r *run) ask(c *client, subject, body string, limit time.Duration) ([]byte, error) {
+	responses := make(chan *message, 1)
+	reply := r.newReplySubject()
+	sid := c.subscribe(reply, "", 0, func(m *message) {
+		select {
+		case responses <- m:
+		default:
+		}
+	})
+	defer c.unsubscribe(sid)
+	c.send(publishOp(subject, reply, "", body))
+	select {
+	case m := <-responses:
+		if strings.HasPrefix(m.status, "503") {
+			return nil, fmt.Errorf("no responders for %s", subject)
+		}
+		return m.data, nil
+	case <-time.After(limit):
+		return nil, fmt.Errorf("no response to %s", subject)
+	}
+}
+
+func (r *run) awaitJetStream(c *client) {
+	r.jetStream(jsSpec{Conn: c.spec.ID, API: "INFO"}, condition{"error": json.RawMessage("null")}, true)
+}
+
+// leaderSpec waits for a leader and gives roles to the servers: which of them leads
+// is the cluster's choice, so a scenario speaks of roles.
+type leaderSpec struct {
+	Conn     string   `json:"conn"`
+	Of       string   `json:"of"`
+	Replicas int      `json:"replicas"`
+	Not      string   `json:"not"`
+	As       string   `json:"as"`
+	Others   []string `json:"others"`
+}
+
+// groupInfo is the "cluster" of a stream or consumer, or the "meta_cluster" of /jsz.
+type groupInfo struct {
+	Leader   string          `json:"leader"`
+	Desired  json.RawMessage `json:"desired"` // there while replicas are added or moved
+	Replicas []replicaInfo   `json:"replicas"`
+}
+
+type replicaInfo struct {
+	Name    string `json:"name"`
+	Current bool   `json:"current"`
+	Offline bool   `json:"offline"`
+	Lag     uint64 `json:"lag"`
+}
+
+func (r *run) awaitLeader(spec leaderSpec) {
+	not := ""
+	if spec.Not != "" {
+		not = r.server(spec.Not).name
+	}
+	var group groupInfo
+	r.await(func() (err error) {
+		if group, err = r.group(spec); err != nil {
+			return err
+		}
+		return group.unsettled(spec.Replicas, not)
+	})
+	r.assignRoles(spec, group)
+}
+
+func (r *run) group(spec leaderSpec) (groupInfo, error) {
+	if spec.Of == "meta" {
+		return r.metaGroup(), nil
+	}
+	api := ".STREAM.INFO." + spec.Of
+	if stream, consumer, ok := strings.Cut(spec.Of, " "); ok {
+		api = ".CONSUMER.INFO." + stream + "." + consumer
+	}
+	var response struct{ Cluster groupInfo }
+	data, err := r.ask(r.conn(spec.Conn), apiPrefix+api, "", askAgainAfter)
+	if err == nil {
+		err = json.Unmarshal(data, &response)
+	}
+	return response.Cluster, err
+}
+
+// metaGroup asks the leader: only it knows how far the others are.
+func (r *run) metaGroup() groupInfo {
+	for name, s := range r.servers {
+		var jsz struct {
+			Meta groupInfo `json:"meta_cluster"`
+		}
+		if s.running() && s.page("/jsz", &jsz) == nil && jsz.Meta.Leader == name {
+			return jsz.Meta
+		}
+	}
+	return groupInfo{}
+}
+
+// unsettled says why the group is not yet led by another server than not, with so
+// many followers that are up to date.
+func (g groupInfo) unsettled(followers int, not string) error {
+	current := 0
+	for _, replica := range g.Replicas {
+		if replica.Current && !replica.Offline && replica.Lag == 0 {
+			current++
+		}
+	}
+	switch {
+	case g.Leader == "":
+		return errors.New("there is no leader")
+	case g.Leader == not:
+		return fmt.Errorf("the leader is still %s", not)
+	case g.Desired != nil:
+		return errors.New("replicas are still being moved")
+	case current < followers:
+		return fmt.Errorf("%d of %d followers are up to date", current, followers)
+	}
+	return nil
+}
+
+// assignRoles hands out spec.Others to running servers first, among them to those
+// with a replica first, and then by name.
+func (r *run) assignRoles(spec leaderSpec, group groupInfo) {
+	rank := func(name string) int {
+		switch {
+		case !r.servers[name].running():
+			return 2
+		case !slices.ContainsFunc(group.Replicas, func(replica replicaInfo) bool { return replica.Name == name }):
+			return 1
+		}
+		return 0
+	}
+	others := slices.DeleteFunc(sortedKeys(r.servers), func(name string) bool { return name == group.Leader })
+	slices.SortStableFunc(others, func(a, b string) int { return rank(a) - rank(b) })
+	if spec.As != "" {
+		r.assignRole(spec.As, r.server(group.Leader).name)
+	}
+	for i := range min(len(spec.Others), len(others)) {
+		r.assignRole(spec.Others[i], others[i])
+	}
+}
+
+func (r *run) assignRole(role, server string) {
+	r.names.assignRole(role, server)
+	r.variables[role] = r.variables[server]
+}

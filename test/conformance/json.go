@@ -1,0 +1,146 @@
+package conformance
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// decode reads the first JSON value of a text, and keeps numbers as they are written.
+func decode(text []byte) (v any, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	err = decoder.Decode(&v)
+	return v, err
+}
+
+// canonical returns v as JSON on one line, with sorted keys.
+func canonical(v any) string {
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(v); err != nil {
+		return err.Error()
+	}
+	return strings.TrimSpace(text.String())
+}
+
+// plain returns v as it would be read from a file.
+func plain(v any) any {
+	decoded, err := decode([]byte(canonical(v)))
+	if err != nil {
+		return v
+	}
+	return decoded
+}
+
+// equal reports whether two values are the same in JSON.
+func equal(a, b any) bool { return canonical(plain(a)) == canonical(plain(b)) }
+
+// isStructured reports whether a text starts as an object or an array does.
+func isStructured(text []byte) bool { return len(text) > 0 && (text[0] == '{' || text[0] == '[') }
+
+// asObject, asList and asString return the zero value for any other type.
+func asObject(v any) map[string]any { object, _ := v.(map[string]any); return object }
+func asList(v any) []any            { list, _ := v.([]any); return list }
+func asString(v any) string         { text, _ := v.(string); return text }
+
+// without returns a copy of an object that lacks a member.
+func without(object map[string]any, key string) map[string]any {
+	object = maps.Clone(object)
+	delete(object, key)
+	return object
+}
+
+// mapStrings replaces, in place, all strings in v that are not keys.
+func mapStrings(v any, replace func(string) string) any {
+	switch v := v.(type) {
+	case string:
+		return replace(v)
+	case map[string]any:
+		for key := range v {
+			v[key] = mapStrings(v[key], replace)
+		}
+	case []any:
+		for i := range v {
+			v[i] = mapStrings(v[i], replace)
+		}
+	}
+	return v
+}
+
+func sortedKeys[V any](m map[string]V) []string {
+	return append([]string{}, slices.Sorted(maps.Keys(m))...) // [] in JSON, not null
+}
+
+// sortValues sorts by canonical JSON.
+func sortValues(list []any) {
+	slices.SortStableFunc(list, func(a, b any) int { return cmp.Compare(canonical(a), canonical(b)) })
+}
+
+// sortRuns sorts each run of neighbors that have the same key, unless that is "".
+func sortRuns(list []any, key func(any) string) {
+	for len(list) > 0 {
+		n := 1
+		for first := key(list[0]); first != "" && n < len(list) && key(list[n]) == first; {
+			n++
+		}
+		sortValues(list[:n])
+		list = list[n:]
+	}
+}
+
+// lineWidth is up to where pretty keeps a value on one line.
+const lineWidth = 150
+
+// leadingKeys are those that a reader looks for first.
+var leadingKeys = []string{"recorded", "reach", "step", "type", "subj", "server", "request", "hops", "events", "got", "traces", "errs"}
+
+// pretty returns v as want.json has it.
+func pretty(v any) string { return indented(plain(v), "", 0) }
+
+// indented breaks v into lines unless it fits behind a prefix of so many bytes.
+func indented(v any, indent string, prefix int) string {
+	line := oneLine(v)
+	open, labels, values, end := members(v)
+	if len(indent)+prefix+len(line) <= lineWidth || len(values) == 0 {
+		return line
+	}
+	inner := indent + "  "
+	for i, value := range values {
+		labels[i] = inner + labels[i] + indented(value, inner, len(labels[i]))
+	}
+	return open + "\n" + strings.Join(labels, ",\n") + "\n" + indent + end
+}
+
+func oneLine(v any) string {
+	open, labels, values, end := members(v)
+	if open == "" {
+		return canonical(v)
+	}
+	for i, value := range values {
+		labels[i] += oneLine(value)
+	}
+	return open + strings.Join(labels, ", ") + end
+}
+
+// members takes an object or an array apart: its brackets, its values, and what is
+// written before each of them.
+func members(v any) (open string, labels []string, values []any, end string) {
+	switch v := v.(type) {
+	case []any:
+		return "[", make([]string, len(v)), v, "]"
+	case map[string]any:
+		rank := func(key string) uint { return uint(slices.Index(leadingKeys, key)) } // -1 sorts last
+		keys := sortedKeys(v)
+		slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+		for _, key := range keys {
+			labels, values = append(labels, canonical(key)+": "), append(values, v[key])
+		}
+		return "{", labels, values, "}"
+	}
+	return "", nil, nil, ""
+}

@@ -1,0 +1,189 @@
+package conformance
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+)
+
+// replyID stands for the subscription of a request's responses in outcomes.
+const replyID = "(reply)"
+
+// subSpec is a subscription of a scenario.
+type subSpec struct {
+	ID             string      `json:"id"`
+	Conn           string      `json:"conn"`
+	Subject        string      `json:"subject"`
+	Queue          string      `json:"queue"`
+	Max            int         `json:"max"`
+	Trace          bool        `json:"trace"`
+	Respond        *string     `json:"respond"`
+	RespondHeaders [][2]string `json:"respond_headers"`
+	RespondCount   int         `json:"respond_count"`
+	Pick           []string    `json:"pick"`
+}
+
+type unsubSpec struct {
+	Sub string `json:"sub"`
+	Max int    `json:"max"`
+}
+
+// pubSpec is a publish or a request.
+type pubSpec struct {
+	Conn       string      `json:"conn"`
+	Subject    string      `json:"subject"`
+	Reply      string      `json:"reply"`
+	Headers    [][2]string `json:"headers"`
+	RawHeaders string      `json:"raw_headers"`
+	Data       string      `json:"data"`
+	Size       int         `json:"size"`
+	Count      int         `json:"count"`
+	Pick       []string    `json:"pick"`
+}
+
+type rawSpec struct {
+	Conn  string `json:"conn"`
+	Send  string `json:"send"`
+	Chunk int    `json:"chunk"`
+}
+
+// subscription is what it takes to unsubscribe.
+type subscription struct {
+	client *client
+	sid    string
+}
+
+// connect opens a connection of the scenario.
+func (r *run) connect(spec connSpec) error {
+	for _, field := range []*string{&spec.User, &spec.Pass, &spec.Token, &spec.JWT, &spec.Seed, &spec.NKey} {
+		*field = r.expand(*field)
+	}
+	c, err := r.dial(spec, r.inbox.add)
+	if err != nil {
+		return err
+	}
+	if replaced := r.conns[spec.ID]; replaced != nil {
+		r.t.Cleanup(replaced.abort)
+	}
+	r.conns[spec.ID] = c
+	info := c.serverInfo()
+	r.names.clients[clientKey{info.ServerName, info.ClientID}] = spec.ID
+	if spec.Raw {
+		c.send(r.expandFor(spec.Send, c))
+	} else {
+		r.logins[spec.loginName()] = spec
+	}
+	return nil
+}
+
+// dial connects to the server that spec names.
+func (r *run) dial(spec connSpec, report func(event)) (*client, error) {
+	c := newClient(spec, report)
+	if spec.TLS != "" {
+		c.tls = r.certificates.clientConfig(spec.TLSCert)
+	}
+	return c, c.dial(r.server(spec.Server).variables["client"])
+}
+
+// refusal returns why a connection failed, without addresses.
+func (r *run) refusal(err error) string {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		r.check(err)
+	}
+	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, io.EOF) {
+		return "no connection"
+	}
+	return err.Error()
+}
+
+func (r *run) subscribe(spec subSpec) {
+	c := r.conn(spec.Conn)
+	sid := c.subscribe(r.expand(spec.Subject), spec.Queue, spec.Max, func(m *message) {
+		if strings.Contains(m.subject, probeToken) {
+			return
+		}
+		// The response goes first, so that the barrier after the step is behind it.
+		if spec.Respond != nil && m.reply != "" {
+			c.send(spec.responses(m))
+		}
+		r.inbox.add(event{kind: kindMessage, source: spec.ID, message: m, trace: spec.Trace, pick: spec.Pick})
+	})
+	r.subs[spec.ID] = subscription{c, sid}
+	r.check(c.flush())
+}
+
+// responses returns the operations with which a subscription responds to m.
+func (spec subSpec) responses(m *message) string {
+	data := *spec.Respond
+	if data == "$echo" {
+		data = string(m.data)
+	}
+	return strings.Repeat(publishOp(m.reply, "", headerBlock(spec.RespondHeaders), data), max(1, spec.RespondCount))
+}
+
+func (r *run) unsubscribe(spec unsubSpec) {
+	sub, ok := r.subs[spec.Sub]
+	if !ok {
+		r.fatalf("no subscription %q", spec.Sub)
+	}
+	sub.client.send(unsubscribeOp(sub.sid, spec.Max))
+}
+
+func (r *run) publish(spec pubSpec) {
+	subject, reply, data := r.expand(spec.Subject), r.expand(spec.Reply), r.expand(spec.Data)
+	if spec.Size > 0 {
+		data = strings.Repeat("x", spec.Size)
+	}
+	header := cmp.Or(spec.RawHeaders, headerBlock(spec.Headers))
+	var ops strings.Builder
+	for i := range max(1, spec.Count) {
+		number, payload := strconv.Itoa(i+1), data
+		if spec.Count > 1 {
+			payload = strings.ReplaceAll(data, "#", number)
+		}
+		ops.WriteString(publishOp(strings.ReplaceAll(subject, "#", number), reply, header, payload))
+	}
+	r.conn(spec.Conn).send(ops.String())
+}
+
+// request publishes with a reply subject of its own. The subscription stays, so
+// that a late response is seen.
+func (r *run) request(spec pubSpec) {
+	spec.Reply = r.newReplySubject()
+	r.subscribe(subSpec{ID: replyID, Conn: spec.Conn, Subject: spec.Reply, Pick: spec.Pick})
+	r.publish(spec)
+}
+
+// withdrawRequest forgets the last request and its responses.
+func (r *run) withdrawRequest() {
+	sub := r.subs[replyID]
+	sub.client.unsubscribe(sub.sid)
+	r.check(sub.client.flush())
+	r.inbox.drop(replyID)
+}
+
+// newReplySubject returns subjects of one length: sizes in outcomes include it.
+func (r *run) newReplySubject() string {
+	r.serial++
+	return fmt.Sprintf("_INBOX.CONF%07d", r.serial)
+}
+
+func (r *run) sendRaw(spec rawSpec) {
+	c := r.conn(spec.Conn)
+	c.sendInChunks(r.expandFor(spec.Send, c), spec.Chunk)
+}
+
+// flushAll is the barrier for one server: when it returns, the server has read
+// what was sent, and the clients what was queued for them before.
+func (r *run) flushAll() {
+	for _, id := range sortedKeys(r.conns) {
+		if c := r.conns[id]; !c.spec.Raw {
+			r.check(c.flush())
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package conformance
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// pick returns the values that paths lead to in v, by path. What is not there is
+// left out. README.md has the grammar.
+func pick(v any, paths []string) map[string]any {
+	picked := make(map[string]any)
+	for _, full := range paths {
+		path, form, hasForm := strings.Cut(full, ":")
+		value, ok := follow(v, segments(path))
+		if !ok {
+			continue
+		}
+		if hasForm {
+			value = inForm(value, form, strings.ContainsAny(path, "*["))
+		}
+		picked[full] = value
+	}
+	return picked
+}
+
+// segment is a filter in brackets, or what stands between dots.
+var segment = regexp.MustCompile(`\[[^\]]*\]|[^.\[]+`)
+
+func segments(path string) []string { return segment.FindAllString(path, -1) }
+
+// follow returns what a path leads to: a list of all matches behind "*" or a filter.
+func follow(v any, path []string) (any, bool) {
+	if len(path) == 0 {
+		return v, true
+	}
+	first, rest := path[0], path[1:]
+	switch v := v.(type) {
+	case map[string]any:
+		if first == "*" {
+			var values []any
+			for _, key := range sortedKeys(v) {
+				values = append(values, v[key])
+			}
+			return followAll(values, rest), true
+		}
+		if member, ok := v[first]; ok {
+			return follow(member, rest)
+		}
+	case []any:
+		if first == "*" {
+			return followAll(v, rest), true
+		}
+		if first[0] == '[' {
+			return followAll(filter(v, strings.Trim(first, "[]")), rest), true
+		}
+		if i, err := strconv.Atoi(first); err == nil && i >= 0 && i < len(v) {
+			return follow(v[i], rest)
+		}
+	}
+	return nil, false
+}
+
+func followAll(list []any, path []string) []any {
+	found := []any{}
+	for _, element := range list {
+		if value, ok := follow(element, path); ok {
+			found = append(found, value)
+		}
+	}
+	return found
+}
+
+// filter returns the elements for which path=value holds.
+func filter(list []any, rule string) []any {
+	path, want, _ := strings.Cut(rule, "=")
+	return slices.DeleteFunc(slices.Clone(list), func(element any) bool {
+		have, ok := follow(element, segments(path))
+		return !ok || fmt.Sprint(have) != want
+	})
+}
+
+// inForm returns a form of v; of each of its elements if v lists several matches,
+// except for the forms that are about lists.
+func inForm(v any, form string, several bool) any {
+	list, isList := v.([]any)
+	switch {
+	case form == "len":
+		return length(v)
+	case form == "sort" || form == "set":
+		if !isList {
+			return v
+		}
+		return sorted(list, form == "set")
+	case several && isList:
+		forms := make([]any, len(list))
+		for i, element := range list {
+			forms[i] = inForm(element, form, false)
+		}
+		return forms
+	case form == "keys" && asObject(v) != nil:
+		return sortedKeys(asObject(v))
+	case form == "type" || form == "keys":
+		return typeName(v)
+	case form == "shape":
+		return shape(v)
+	case form == "pos":
+		number, err := strconv.ParseFloat(fmt.Sprint(v), 64)
+		return err == nil && number > 0
+	case strings.HasPrefix(form, "~"):
+		return regexp.MustCompile(form[1:]).MatchString(fmt.Sprint(v))
+	}
+	return "unknown form " + form
+}
+
+func length(v any) any {
+	switch v := v.(type) {
+	case []any:
+		return len(v)
+	case map[string]any:
+		return len(v)
+	case string:
+		return len(v)
+	}
+	return "not a list"
+}
+
+func sorted(list []any, distinct bool) []any {
+	list = append([]any{}, list...)
+	sortValues(list)
+	if distinct {
+		return slices.CompactFunc(list, equal)
+	}
+	return list
+}
+
+// shape returns the types at every depth.
+func shape(v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		shapes := make(map[string]any)
+		for key, member := range v {
+			shapes[key] = shape(member)
+		}
+		return shapes
+	case []any:
+		var shapes []any
+		for _, element := range v {
+			shapes = append(shapes, shape(element))
+		}
+		return sorted(shapes, true)
+	}
+	return typeName(v)
+}
+
+func typeName(v any) string {
+	switch v.(type) {
+	case nil:
+		return "null"
+	case bool:
+		return "bool"
+	case string:
+		return "string"
+	case []any:
+		return "array"
+	case map[string]any:
+		return "object"
+	}
+	return "number"
+}
+
+// condition maps paths to the values that they must have; null is for none.
+type condition map[string]json.RawMessage
+
+// unmet says what of the condition does not hold for v.
+func (c condition) unmet(v any) error {
+	for _, path := range sortedKeys(c) {
+		if have := pick(v, []string{path})[path]; !equal(have, c[path]) {
+			return fmt.Errorf("%s is %s, not %s", path, canonical(have), c[path])
+		}
+	}
+	return nil
+}
+
+// awaitCondition returns the first value of look for which a condition holds.
+func (r *run) awaitCondition(c condition, look func() (any, error)) (v any) {
+	r.await(func() (err error) {
+		if v, err = look(); err != nil {
+			return err
+		}
+		return c.unmet(v)
+	})
+	return v
+}

@@ -1,0 +1,120 @@
+package conformance
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// A probe is the barrier between servers. A new subscription on one server is
+// announced behind all interest before it, and a message to it travels behind all
+// messages before it. So once such a message has arrived, the two servers are up to
+// date with each other in that account.
+//
+// Which logins connect which servers is learned while recording, and kept in
+// want.json as "LOGIN FROM>TO".
+
+const (
+	// probeToken marks the subjects of probes, wherever a wildcard or an import takes them.
+	probeToken = "_probe_"
+
+	// learnTime is how long a pair gets, while recording, to prove that it is connected.
+	learnTime = 2500 * time.Millisecond
+)
+
+// loginName names the credentials of a connection.
+func (spec connSpec) loginName() string {
+	switch {
+	case spec.JWT != "":
+		return "jwt:" + spec.ID
+	case spec.User != "":
+		return "user:" + spec.User
+	case spec.Token != "":
+		return "token"
+	}
+	return "-"
+}
+
+// path is a pair of servers on which a probe is under way.
+type path struct {
+	pair, subject string
+	from, to      *client
+	arrived       atomic.Bool
+}
+
+// probe waits until a message has passed between all pairs that the recording lists.
+func (r *run) probe() {
+	if _, stuck := r.probePairs(r.reach, patience); len(stuck) > 0 {
+		r.fatalf("no message passes for %q", stuck)
+	}
+}
+
+// learnReach tries every login between every two servers.
+func (r *run) learnReach() {
+	var pairs []string
+	for _, login := range sortedKeys(r.logins) {
+		for _, from := range sortedKeys(r.servers) {
+			for _, to := range sortedKeys(r.servers) {
+				if from != to {
+					pairs = append(pairs, login+" "+from+">"+to)
+				}
+			}
+		}
+	}
+	r.reach, _ = r.probePairs(pairs, learnTime)
+}
+
+// probePairs returns the pairs on which a message has passed, and those on which none
+// has in time. A pair is in neither if one of its servers takes no such client now.
+func (r *run) probePairs(pairs []string, limit time.Duration) (passed, stuck []string) {
+	clients := make(map[string]*client) // by login and server; nil if refused
+	var paths []*path
+	for _, pair := range pairs {
+		login, servers, _ := strings.Cut(pair, " ")
+		from, to, _ := strings.Cut(servers, ">")
+		p := &path{pair: pair, from: r.probeClient(clients, login, from), to: r.probeClient(clients, login, to)}
+		if p.from != nil && p.to != nil {
+			r.serial++
+			p.subject = fmt.Sprintf("%s.%d.%s", probeToken, r.serial, to)
+			p.to.subscribe(p.subject, "", 0, func(*message) { p.arrived.Store(true) })
+			paths = append(paths, p)
+		}
+	}
+	poll(limit, func() bool {
+		passed, stuck = nil, nil
+		for _, p := range paths {
+			switch {
+			case p.arrived.Load():
+				passed = append(passed, p.pair)
+			case !isClosed(p.from.ended) && !isClosed(p.to.ended):
+				stuck = append(stuck, p.pair)
+				p.from.send(publishOp(p.subject, "", "", ""))
+			}
+		}
+		return len(stuck) == 0
+	})
+	for _, c := range clients {
+		if c != nil {
+			r.check(c.close())
+		}
+	}
+	slices.Sort(passed)
+	return passed, stuck
+}
+
+// probeClient returns the connection of a login to a server, nil if there can be none.
+func (r *run) probeClient(clients map[string]*client, login, server string) *client {
+	key := login + " " + server
+	spec, known := r.logins[login]
+	if _, tried := clients[key]; !tried && known && r.server(server).running() {
+		spec.ID, spec.Server, spec.Name, spec.NoEcho = "probe", server, new(string), false
+		c, err := r.dial(spec, func(event) {})
+		if err != nil {
+			c = nil
+		}
+		clients[key] = c
+	}
+	return clients[key]
+}

@@ -1,0 +1,151 @@
+package conformance
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A raw connection sends nothing of its own accord but a PONG for each PING, and
+// shows every line that it gets, in order.
+
+const (
+	// chunkInterval spaces the pieces of a split write, so that the server reads
+	// most of them one by one. No outcome depends on it.
+	chunkInterval = 150 * time.Microsecond
+
+	// longLineBytes is the size from which a line is shown by its checksum.
+	longLineBytes = 400
+)
+
+// sendInChunks writes text in pieces of a size, or whole if that is 0.
+func (c *client) sendInChunks(text string, size int) {
+	if size == 0 {
+		c.send(text)
+		return
+	}
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	pace := time.NewTicker(chunkInterval)
+	defer pace.Stop()
+	for chunk := range slices.Chunk([]byte(text), size) {
+		c.sendLocked(string(chunk))
+		<-pace.C
+	}
+}
+
+// pause makes the connection a slow consumer: it stops reading for good.
+func (c *client) pause() { c.paused.Store(true) }
+
+// readRaw shows one line, with its payload if it has one.
+func (c *client) readRaw() error {
+	line, err := c.reader.ReadString('\n')
+	if c.paused.Load() {
+		<-c.closing
+		return net.ErrClosed
+	}
+	shown := ""
+	if err == nil {
+		shown, err = c.describe(line)
+	} else if line != "" {
+		shown = line + " (cut off)"
+	}
+	if shown != "" {
+		c.note(kindWire, shortenLine(shown))
+	}
+	return err
+}
+
+// describe returns how a line is shown, "" if it is not.
+func (c *client) describe(raw string) (shown string, err error) {
+	shown = strings.TrimRight(raw, "\r\n")
+	switch op, args, _ := strings.Cut(shown, " "); op {
+	case "":
+		shown += "(no operation)"
+	case "PING":
+		if !c.spec.Pings {
+			c.send("PONG\r\n")
+			return "", nil
+		}
+	case "INFO":
+		shown = c.describeInfo([]byte(args))
+	case "MSG", "HMSG":
+		var payload string
+		payload, err = c.describePayload(args)
+		shown += payload
+	}
+	if !strings.HasSuffix(raw, "\r\n") {
+		shown += " (bare LF)"
+	}
+	return shown, err
+}
+
+// describeInfo shows the members that the scenario asks for, or else two flags.
+func (c *client) describeInfo(text []byte) string {
+	var members map[string]any
+	info := c.serverInfo()
+	if json.Unmarshal(text, &members) != nil || json.Unmarshal(text, &info) != nil {
+		return "INFO (not JSON)"
+	}
+	c.mu.Lock()
+	c.info = info
+	c.mu.Unlock()
+	shown := "INFO"
+	if len(c.spec.Info) > 0 {
+		return shown + " " + canonical(pick(members, c.spec.Info))
+	}
+	for _, flag := range []string{"connect_info", "ldm"} {
+		if members[flag] == true {
+			shown += " " + flag
+		}
+	}
+	return shown
+}
+
+// describePayload reads a payload and shows it behind a "|", which also stands for
+// each CRLF in it.
+func (c *client) describePayload(args string) (string, error) {
+	size, err := strconv.ParseUint(args[strings.LastIndexByte(args, ' ')+1:], 10, 30)
+	if err != nil {
+		return " (bad size)", err
+	}
+	body := make([]byte, size+2)
+	if _, err := io.ReadFull(c.reader, body); err != nil {
+		return " (cut off)", err
+	}
+	text, ok := payloadShape(body[:size]).(string)
+	if !ok {
+		text = string(body[:size])
+	}
+	text = "|" + strings.ReplaceAll(text, "\r\n", "|")
+	if string(body[size:]) != "\r\n" {
+		text += " (payload not followed by CRLF)"
+	}
+	return text, nil
+}
+
+func shortenLine(line string) string {
+	if len(line) > longLineBytes {
+		return fmt.Sprintf("%s... (%d bytes, sha256 %x)", line[:40], len(line), sha256.Sum256([]byte(line)))
+	}
+	return hideInboxes(line)
+}
+
+// sortCopies orders the copies of one message for several subscriptions of a
+// connection: which comes first is the server's choice.
+func sortCopies(lines []any) {
+	sortRuns(lines, func(v any) string {
+		head, payload, ok := strings.Cut(fmt.Sprint(v), "|")
+		args := strings.Fields(head)
+		if !ok || len(args) < 4 || args[0] != "MSG" && args[0] != "HMSG" {
+			return ""
+		}
+		return strings.Join(slices.Delete(args, 2, 3), " ") + "|" + payload // without the sid
+	})
+}

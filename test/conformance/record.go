@@ -1,0 +1,89 @@
+package conformance
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const (
+	// recordRuns is how many runs have to agree before an outcome is written.
+	recordRuns = 3
+
+	// silenceMillis ends a step while recording, when nothing says what to wait for.
+	silenceMillis = 300
+)
+
+// recording is a want.json.
+type recording struct {
+	Recorded string        `json:"recorded"`        // the server's version
+	Reach    []string      `json:"reach,omitempty"` // see probe
+	Steps    []expectation `json:"steps"`
+}
+
+// loadRecording returns an empty recording for a scenario that has none yet.
+func loadRecording(t testing.TB, sc *scenario) *recording {
+	t.Helper()
+	rec := new(recording)
+	text, err := os.ReadFile(filepath.Join(sc.dir, recordingFile))
+	if !errors.Is(err, fs.ErrNotExist) {
+		check(t, err)
+		check(t, json.Unmarshal(text, rec))
+	}
+	return rec
+}
+
+// record writes the want.json of a scenario from what p.main does. A step that has
+// alternatives keeps them as long as the server's outcome is among them.
+func record(t *testing.T, sc *scenario, p programs) {
+	before := loadRecording(t, sc)
+	version, err := exec.CommandContext(t.Context(), p.main, "--version").Output()
+	check(t, err)
+	rec := &recording{Recorded: strings.TrimSpace(string(version))}
+	for range recordRuns {
+		agreed := t.Run("run", func(t *testing.T) {
+			r := newRun(t, sc, p)
+			for i, got := range r.observe() {
+				if i == len(rec.Steps) {
+					rec.Steps = append(rec.Steps, before.carryOver(i, got))
+				} else if diff := rec.Steps[i].diff(got); diff != "" {
+					t.Errorf("step %d (%s) differs from the first run:\n%s", i+1, sc.Steps[i].title(), diff)
+				}
+			}
+			rec.Reach = r.reach
+		})
+		if !agreed {
+			return
+		}
+	}
+	check(t, os.WriteFile(filepath.Join(sc.dir, recordingFile), []byte(pretty(rec)+"\n"), 0o644))
+}
+
+// carryOver returns what step i accepted so far if that includes got, else only got.
+func (rec *recording) carryOver(i int, got outcome) expectation {
+	if i < len(rec.Steps) && rec.Steps[i].diff(got) == "" {
+		return rec.Steps[i]
+	}
+	return expectation{got}
+}
+
+// observe plays the scenario without knowing what to expect.
+func (r *run) observe() (outcomes []outcome) {
+	r.setUp()
+	r.learnReach()
+	elapse(silenceMillis)
+	for i := range r.scenario.Steps {
+		st := r.begin(i)
+		direct := r.act(st)
+		r.synchronize(st)
+		elapse(st.RecordMillis)
+		poll(patience, func() bool { return !r.inbox.await(len(r.inbox.peek())+1, duration(silenceMillis)) })
+		outcomes = append(outcomes, r.conclude(st, direct, 0))
+	}
+	return outcomes
+}

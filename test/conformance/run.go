@@ -1,0 +1,194 @@
+package conformance
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// programs are the binaries that play the servers of a scenario.
+type programs struct {
+	main     string   // the one under test, or the one to record from
+	old      string   // for the servers that a scenario lists as "old"
+	peer     string   // for the servers in assigned
+	assigned []string // names of servers
+}
+
+// of returns the binary for a server.
+func (p programs) of(sc *scenario, server string) string {
+	switch {
+	case slices.Contains(sc.Old, server):
+		return p.old
+	case slices.Contains(p.assigned, server):
+		return p.peer
+	}
+	return p.main
+}
+
+// run is one performance of a scenario. What keeps it from going on ends the test.
+type run struct {
+	t        testing.TB
+	scenario *scenario
+	programs programs
+	dir      string // working directory of all its processes
+	inbox    *inbox
+	names    *normalizer
+
+	servers      map[string]*server
+	processes    []*process                   // all that were started
+	variables    map[string]map[string]string // of templates: by server or role, and "tls"
+	certificates *certificates
+	tokens       map[string]string // JWTs that are signed already
+	conns        map[string]*client
+	subs         map[string]subscription
+	logins       map[string]connSpec // for probes, by loginName
+	reach        []string            // the pairs that probes connect
+	serial       int                 // makes subjects unique
+	nextFrom     time.Time           // from when events are the next step's, if that has after_ms
+	doing        string              // for failures
+}
+
+// newRun writes the files of a scenario and starts nothing yet.
+func newRun(t testing.TB, sc *scenario, p programs) *run {
+	r := &run{
+		t: t, scenario: sc, programs: p, dir: t.TempDir(), inbox: newInbox(), names: newNormalizer(sc.Alias),
+		servers:   make(map[string]*server),
+		variables: make(map[string]map[string]string),
+		tokens:    make(map[string]string),
+		conns:     make(map[string]*client),
+		subs:      make(map[string]subscription),
+		logins:    make(map[string]connSpec),
+		doing:     "setup",
+	}
+	for _, name := range slices.Concat(sc.Ports, sc.serverNames()) {
+		r.variables[name] = r.serverVariables(name)
+	}
+	if sc.mentions("{{.tls.") {
+		r.certificates = newCertificates(t, r.dir)
+		r.variables["tls"] = r.certificates.files
+	}
+	for name, text := range sc.files {
+		if name != scenarioFile {
+			r.check(os.WriteFile(r.path(name), []byte(r.render(text, nil)), 0o600))
+		}
+	}
+	for _, name := range sc.serverNames() {
+		r.servers[name] = &server{name: name, variables: r.variables[name], config: r.path(name + ".conf"), logFile: r.path(name + ".log")}
+	}
+	t.Cleanup(r.end)
+	return r
+}
+
+// serverVariables returns what templates know about a server. Only listeners
+// that the scenario may use get a port: a test process has a few hundred.
+func (r *run) serverVariables(name string) map[string]string {
+	variables := map[string]string{"name": name, "store": r.path("store-" + name), "dir": r.dir}
+	for _, listener := range listeners {
+		if r.scenario.mentions("." + name + "." + listener) {
+			variables[listener] = fmt.Sprintf("127.0.0.1:%d", reservePort(r.t))
+		}
+	}
+	return variables
+}
+
+// setUp does all that comes before the first step. What arrives meanwhile is part
+// of that step's outcome.
+func (r *run) setUp() {
+	sc := r.scenario
+	for _, stage := range sc.Start {
+		r.start(stage.Up)
+		r.awaitLinks(stage.Ready)
+	}
+	r.awaitLinks(sc.Ready)
+	for _, spec := range sc.Conns {
+		if err := r.connect(spec); err != nil {
+			r.fatalf("connection %s: %v", spec.ID, err)
+		}
+	}
+	for _, spec := range sc.Subs {
+		r.subscribe(spec)
+	}
+	r.awaitInterest(sc.Interest)
+}
+
+// verify plays the scenario and fails the test at the first step whose outcome is
+// not the recorded one: later steps would only show the consequences.
+func (r *run) verify(want *recording) {
+	if len(want.Steps) != len(r.scenario.Steps) {
+		r.fatalf("%s has %d steps, the scenario %d", recordingFile, len(want.Steps), len(r.scenario.Steps))
+	}
+	r.reach = want.Reach
+	r.setUp()
+	r.probe()
+	for i, expected := range want.Steps {
+		if diff := expected.diff(r.play(r.begin(i), expected)); diff != "" {
+			r.fatalf("- recorded, + now\n%s", diff)
+		}
+	}
+	r.doing = "after the last step"
+	if len(want.Steps[len(want.Steps)-1]) > 1 {
+		return // the events of another right outcome may still come
+	}
+	if late := r.stragglers(); len(late) > 0 {
+		r.fatalf("more has arrived:\n%s", pretty(late))
+	}
+}
+
+// end closes the connections and stops the servers.
+func (r *run) end() {
+	for _, c := range r.conns {
+		c.abort()
+	}
+	for _, s := range r.servers {
+		s.signal(syscall.SIGINT) // TERM would be ignored in lame duck mode
+	}
+	for _, name := range sortedKeys(r.servers) {
+		r.servers[name].finish(r.t)
+	}
+	for _, p := range r.processes {
+		p.signal(syscall.SIGKILL)
+		<-p.ended
+	}
+}
+
+func (r *run) path(name string) string { return filepath.Join(r.dir, name) }
+
+// server returns a server by its name or by its role.
+func (r *run) server(name string) *server {
+	s, ok := r.servers[r.variables[name]["name"]]
+	if !ok {
+		r.fatalf("no server %q", name)
+	}
+	return s
+}
+
+func (r *run) conn(id string) *client {
+	c, ok := r.conns[id]
+	if !ok {
+		r.fatalf("no connection %q", id)
+	}
+	return c
+}
+
+func (r *run) fatalf(format string, args ...any) {
+	r.t.Helper()
+	r.t.Fatalf("%s: %s", r.doing, fmt.Sprintf(format, args...))
+}
+
+func (r *run) check(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.fatalf("%v", err)
+	}
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,90 @@
+package conformance
+
+import (
+	"flag"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// sideBySide replaces the default of -parallel, the number of cores: scenarios
+// mostly wait for timers and elections.
+const sideBySide = "12"
+
+var (
+	recordFrom = flag.String("record", "", "write want.json from what this `nats-server` does, and test nothing")
+	peer       = flag.String("peer", "", "the `server` that plays those named by -assign")
+	assign     = flag.String("assign", "", "`names` of servers, such as B,C, that -peer plays in every scenario")
+)
+
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", sideBySide); err != nil { // the command line is parsed later
+		panic(err)
+	}
+	harness.Main(m)
+}
+
+// Clients see of midge what they saw of nats-server.
+func TestScenarios(t *testing.T) {
+	eachScenario(t, "")
+}
+
+// The same where midge has links to a server from before message tracing.
+func TestOldServerScenarios(t *testing.T) {
+	eachScenario(t, harness.Peer(t, harness.OldNATS))
+}
+
+// eachScenario runs the scenarios that need an old server if there is one, else the others.
+func eachScenario(t *testing.T, oldServer string) {
+	files, err := filepath.Glob(filepath.Join("testdata", "*", "*", scenarioFile))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no scenarios: %v", err)
+	}
+	var scenarios []*scenario
+	for _, file := range files {
+		if sc := loadScenario(t, filepath.Dir(file)); (len(sc.Old) > 0) == (oldServer != "") {
+			scenarios = append(scenarios, sc)
+		}
+	}
+	// Those with many servers take longest, so they start first.
+	slices.SortStableFunc(scenarios, func(a, b *scenario) int { return len(b.serverNames()) - len(a.serverNames()) })
+	p := choosePrograms(t, oldServer)
+	for _, sc := range scenarios {
+		t.Run(sc.name(), func(t *testing.T) {
+			t.Parallel()
+			t.Log(sc.About)
+			if *recordFrom != "" {
+				record(t, sc, p)
+			} else {
+				newRun(t, sc, p).verify(loadRecording(t, sc))
+			}
+		})
+	}
+}
+
+func choosePrograms(t *testing.T, oldServer string) programs {
+	p := programs{old: oldServer}
+	if *assign != "" {
+		p.peer, p.assigned = absolute(t, *peer), strings.Split(*assign, ",")
+	}
+	if *recordFrom != "" {
+		p.main = absolute(t, *recordFrom)
+	} else {
+		p.main = absolute(t, harness.Binary(t))
+	}
+	return p
+}
+
+// absolute finds a program, which will run in another directory.
+func absolute(t *testing.T, program string) string {
+	t.Helper()
+	path, err := exec.LookPath(program)
+	check(t, err)
+	path, err = filepath.Abs(path)
+	check(t, err)
+	return path
+}

@@ -1,0 +1,243 @@
+package conformance
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// listeners are the addresses that a template may ask of a server.
+var listeners = []string{"client", "cluster", "gateway", "leaf", "mon"}
+
+// ports are those of the scenarios that are running. harness.FreePort returns a
+// port again once nobody listens on it, which is also true of a killed server's.
+var ports = struct {
+	// The lock is also held for reading while a process starts: between fork and
+	// exec it would keep open the listener with which FreePort tries a port.
+	sync.RWMutex
+	reserved map[int]bool
+}{reserved: make(map[int]bool)}
+
+// reservePort returns a port that stays the test's until it ends.
+func reservePort(t testing.TB) int {
+	ports.Lock()
+	defer ports.Unlock()
+	port := harness.FreePort(t)
+	for tries := len(ports.reserved); ports.reserved[port]; tries-- {
+		if tries == 0 {
+			t.Fatal("the scenarios that are running use all ports: lower -parallel")
+		}
+		port = harness.FreePort(t)
+	}
+	ports.reserved[port] = true
+	t.Cleanup(func() {
+		ports.Lock()
+		defer ports.Unlock()
+		delete(ports.reserved, port)
+	})
+	return port
+}
+
+// process is a program that a run has started.
+type process struct {
+	cmd   *exec.Cmd
+	ended chan struct{}
+}
+
+// launch starts a program in the run's directory. It is killed with the test at the
+// latest. Its output is appended to files, which may be the same.
+func (r *run) launch(program string, args []string, env map[string]string, stdout, stderr string) *process {
+	cmd := exec.Command(program)
+	for _, arg := range args {
+		cmd.Args = append(cmd.Args, r.expand(arg))
+	}
+	cmd.Dir, cmd.Env = r.dir, os.Environ()
+	for name, value := range env {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	out, errs := r.appendTo(stdout), r.appendTo(stderr)
+	cmd.Stdout, cmd.Stderr = out, errs
+	ports.RLock()
+	err := cmd.Start()
+	ports.RUnlock()
+	r.check(err)
+	p := &process{cmd: cmd, ended: make(chan struct{})}
+	r.processes = append(r.processes, p)
+	go func() {
+		defer close(p.ended)
+		_ = cmd.Wait() // the exit code is read from ProcessState
+	}()
+	r.check(out.Close())
+	r.check(errs.Close())
+	return p
+}
+
+func (r *run) appendTo(name string) *os.File {
+	file, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	r.check(err)
+	return file
+}
+
+// running may be called on nil, a process that was never started.
+func (p *process) running() bool { return p != nil && !isClosed(p.ended) }
+
+func (p *process) signal(sig syscall.Signal) {
+	if p.running() {
+		_ = p.cmd.Process.Signal(sig) // it may just have ended by itself
+	}
+}
+
+// stop sends a signal that ends a process, and returns the exit code.
+func (r *run) stop(p *process, sig syscall.Signal) int {
+	p.signal(sig)
+	if !closedInTime(p.ended) {
+		r.fatalf("the process did not end after the signal %q", sig)
+	}
+	return p.cmd.ProcessState.ExitCode()
+}
+
+// server is a NAME.conf of a scenario, and the process that last ran it.
+type server struct {
+	*process
+	name            string
+	variables       map[string]string
+	config, logFile string
+	logSeen         int // bytes of the log that earlier log steps have shown
+	logRead         int // bytes that the current one has read
+}
+
+// start starts servers side by side and waits until each takes clients.
+func (r *run) start(names []string) {
+	for _, name := range names {
+		s := r.server(name)
+		args := append([]string{"-c", s.config}, r.scenario.Args[s.name]...)
+		s.process = r.launch(r.programs.of(r.scenario, s.name), args, r.scenario.Env[s.name], s.logFile, s.logFile)
+		s.variables["pid"] = strconv.Itoa(s.cmd.Process.Pid)
+	}
+	for _, name := range names {
+		s := r.server(name)
+		r.await(func() error {
+			if !s.running() {
+				r.fatalf("server %s ended during its start", s.name)
+			}
+			return s.greet(slices.Contains(r.scenario.TLSFirst, s.name))
+		})
+	}
+}
+
+// greet connects once and notes the server's id. Recorded counts of connections
+// include this one.
+func (s *server) greet(tlsFirst bool) error {
+	conn, err := net.DialTimeout("tcp", s.variables["client"], patience)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if tlsFirst {
+		return nil
+	}
+	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+		return err
+	}
+	line, err := bufio.NewReader(conn).ReadString('\n')
+	if err != nil {
+		return fmt.Errorf("server %s: no INFO: %w", s.name, err)
+	}
+	var info serverInfo
+	err = json.Unmarshal([]byte(strings.TrimPrefix(line, "INFO ")), &info)
+	s.variables["id"] = info.ServerID
+	return err
+}
+
+func (s *server) log() string { return readText(s.logFile) }
+
+// readText returns "" for a file that is not there.
+func readText(name string) string {
+	text, _ := os.ReadFile(name) // see above
+	return string(text)
+}
+
+// finish waits for the end of a server that was told to stop, and shows its log if
+// the test has failed.
+func (s *server) finish(t testing.TB) {
+	if s.running() && !closedInTime(s.ended) {
+		t.Errorf("server %s did not stop within %v", s.name, patience)
+		s.signal(syscall.SIGQUIT) // its log then says what all goroutines do
+		closedInTime(s.ended)
+	}
+	log := s.log()
+	if strings.Contains(log, "Panic in ") || strings.Contains(log, "\npanic: ") {
+		t.Errorf("server %s has panicked", s.name)
+	}
+	if t.Failed() {
+		t.Logf("log of server %s:\n%s", s.name, log)
+	}
+}
+
+type signalSpec struct {
+	Server string `json:"server"`
+	How    string `json:"how"`
+}
+
+// signal returns the exit code for the signals that show it, else nil.
+func (r *run) signal(spec signalSpec) any {
+	switch s := r.server(spec.Server); spec.How {
+	case "kill":
+		r.stop(s.process, syscall.SIGKILL)
+	case "stop":
+		r.stop(s.process, syscall.SIGTERM)
+	case "int", "term":
+		return map[string]any{"exit": r.stop(s.process, endSignals[spec.How])}
+	case "lameduck":
+		s.signal(syscall.SIGUSR2)
+	case "reopen":
+		s.signal(syscall.SIGUSR1)
+	case "reload":
+		r.reload(reloadSpec{Server: spec.Server})
+	default:
+		r.fatalf("unknown signal %q", spec.How)
+	}
+	return nil
+}
+
+// endSignals are the ways to end a process, by their names in scenarios.
+var endSignals = map[string]syscall.Signal{"int": syscall.SIGINT, "term": syscall.SIGTERM, "kill": syscall.SIGKILL}
+
+type reloadSpec struct {
+	Server string `json:"server"`
+	With   string `json:"with"`
+	How    string `json:"how"`
+}
+
+// reload replaces a configuration and waits until the log says how that went.
+func (r *run) reload(spec reloadSpec) {
+	s := r.server(spec.Server)
+	if spec.With != "" {
+		text, err := os.ReadFile(r.path(spec.With))
+		r.check(err)
+		r.check(os.WriteFile(s.config, text, 0o600))
+	}
+	if spec.How == "none" {
+		return
+	}
+	before := len(s.log())
+	s.signal(syscall.SIGHUP)
+	r.await(func() error {
+		if since := s.log()[before:]; strings.Contains(since, "Reloaded server configuration") || strings.Contains(since, "Failed to reload") {
+			return nil
+		}
+		return fmt.Errorf("server %s has logged no reload", s.name)
+	})
+}

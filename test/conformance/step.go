@@ -1,0 +1,166 @@
+package conformance
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// rawGraceMillis is how long raw connections are watched after the last step.
+// They take no PING, so there is no barrier for them; on a busy machine this can
+// miss a line too many, but never fails a scenario that is right.
+const rawGraceMillis = 50
+
+// begin notes that step i starts now, and returns it.
+func (r *run) begin(i int) step {
+	steps := r.scenario.Steps
+	r.doing = fmt.Sprintf("step %d (%s)", i+1, steps[i].title())
+	r.nextFrom = time.Time{}
+	if i+1 < len(steps) && steps[i+1].AfterMillis > 0 {
+		r.nextFrom = time.Now().Add(duration(steps[i+1].AfterMillis))
+	}
+	return steps[i]
+}
+
+// play does a step and returns its outcome, as soon as that can be the wanted one.
+//
+// That nothing else arrives is shown by barriers: a probe over the links, and a
+// PING on each connection. What comes even later spoils the next step.
+func (r *run) play(st step, want expectation) outcome {
+	var direct outcome
+	if st.onlyReads() && !st.Ignore {
+		direct = r.readUntil(st, want)
+	} else {
+		direct = r.actWhenAvailable(st, want)
+	}
+	r.synchronize(st)
+	r.inbox.await(want.events(), patience+duration(st.RecordMillis))
+	return r.conclude(st, direct, want.events())
+}
+
+// actWhenAvailable does a step once. That means waiting while the JetStream API turns
+// requests away for want of a leader: a starved cluster may hold an election at any time.
+func (r *run) actWhenAvailable(st step, want expectation) (direct outcome) {
+	poll(patience, func() bool {
+		direct = r.act(st)
+		result := direct["result"]
+		return !equal(asObject(result)["error.err_code"], errCodeUnavailable) || want.allowsResult(result)
+	})
+	return direct
+}
+
+// readUntil repeats a step that only reads until it shows what is wanted. State
+// such as counters, mirrors and followers trails what a client was told.
+func (r *run) readUntil(st step, want expectation) (direct outcome) {
+	poll(patience, func() bool {
+		if direct != nil && st.Request != nil {
+			r.withdrawRequest()
+		}
+		direct = r.act(st)
+		if st.Request == nil {
+			return want.allowsResult(direct["result"])
+		}
+		return !r.inbox.await(want.events(), patience) || want.diff(r.outcome(direct, r.inbox.peek())) == ""
+	})
+	return direct
+}
+
+// synchronize waits until the servers have seen all that a step sent, and for what
+// the step itself says to wait for.
+func (r *run) synchronize(st step) {
+	r.flushAll()
+	r.awaitLinks(st.Ready)
+	r.awaitInterest(st.Interest)
+	if !st.onlyReads() {
+		r.probe()
+	}
+	elapse(st.WaitMillis)
+}
+
+// conclude takes what has arrived since the step before, expected events at least.
+func (r *run) conclude(st step, direct outcome, expected int) outcome {
+	elapse(st.QuietMillis)
+	r.flushAll()
+	if st.Log != nil {
+		r.server(st.Log.Server).markLog()
+	}
+	events := r.inbox.take(expected, r.nextFrom)
+	if st.Ignore {
+		return outcome{"step": st.title(), "ignored": true}
+	}
+	return r.outcome(direct, events)
+}
+
+// stragglers returns what arrives after the last step.
+func (r *run) stragglers() outcome {
+	if slices.ContainsFunc(slices.Collect(maps.Values(r.conns)), func(c *client) bool { return c.spec.Raw && !isClosed(c.ended) }) {
+		elapse(rawGraceMillis)
+	}
+	r.probe()
+	r.flushAll()
+	return r.outcome(outcome{}, r.inbox.peek())
+}
+
+// act does what a step says, and returns the part of the outcome that it learns by
+// doing so.
+func (r *run) act(st step) outcome {
+	direct := outcome{"step": st.title()}
+	switch {
+	case st.Connect != nil:
+		if err := r.connect(*st.Connect); err != nil {
+			direct["refused"] = r.refusal(err)
+		}
+	case st.Close != "":
+		r.check(r.conn(st.Close).close())
+		delete(r.conns, st.Close)
+	case len(st.Sub) > 0:
+		for _, spec := range st.Sub {
+			r.subscribe(spec)
+		}
+	case st.Unsub != nil:
+		r.unsubscribe(*st.Unsub)
+	case st.Pub != nil:
+		r.publish(*st.Pub)
+	case st.Request != nil:
+		r.request(*st.Request)
+	case st.Raw != nil:
+		r.sendRaw(*st.Raw)
+	case st.Pause != "":
+		r.conn(st.Pause).pause()
+	case st.WaitJS != "":
+		r.awaitJetStream(r.conn(st.WaitJS))
+	case st.Leader != nil:
+		r.awaitLeader(*st.Leader)
+	case len(st.Up) > 0:
+		r.start(st.Up)
+	case st.Reload != nil:
+		r.reload(*st.Reload)
+	default:
+		if result := r.result(st); result != nil {
+			direct["result"] = result
+		}
+	}
+	return direct
+}
+
+// result does the steps that have one.
+func (r *run) result(st step) any {
+	switch {
+	case st.JS != nil:
+		return r.jetStream(*st.JS, st.Until, st.onlyReads())
+	case st.Monitor != nil:
+		return r.monitor(*st.Monitor, st.Until)
+	case st.HTTP != nil:
+		return r.awaitCondition(st.Until, func() (any, error) { return r.http(*st.HTTP), nil })
+	case st.Log != nil:
+		return r.log(*st.Log)
+	case st.File != nil:
+		return r.files(*st.File, 0)
+	case st.Signal != nil:
+		return r.signal(*st.Signal)
+	case st.CLI != nil:
+		return r.command(*st.CLI)
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package conformance
+
+import (
+	"encoding/base64"
+	"regexp"
+	"strings"
+	"text/template"
+)
+
+// templateAction tells the strings of a scenario that are templates from those that
+// hold a subject transform for the server, such as {{wildcard(1)}}.
+var templateAction = regexp.MustCompile("\\{\\{(\\.|`|(key|seed|jwt|cid|rep|sig|sigstd|slice) )")
+
+// expand renders a string of scenario.json, if it is a template.
+func (r *run) expand(text string) string { return r.expandFor(text, nil) }
+
+// expandFor is expand for what a raw connection sends, which may sign its nonce.
+func (r *run) expandFor(text string, sender *client) string {
+	if !templateAction.MatchString(text) {
+		return text
+	}
+	return r.render(text, sender)
+}
+
+func (r *run) render(text string, sender *client) string {
+	signNonce := func(key string) []byte {
+		signature, err := sign(r.key(key).seed, sender.serverInfo().Nonce)
+		r.check(err)
+		return signature
+	}
+	parsed, err := template.New("").Option("missingkey=error").Funcs(template.FuncMap{
+		"key":    func(name string) string { return r.key(name).public },
+		"seed":   func(name string) string { return r.key(name).seed },
+		"jwt":    r.token,
+		"rep":    strings.Repeat,
+		"cid":    func(id string) uint64 { return r.conn(id).serverInfo().ClientID },
+		"sig":    func(key string) string { return base64.RawURLEncoding.EncodeToString(signNonce(key)) },
+		"sigstd": func(key string) string { return base64.StdEncoding.EncodeToString(signNonce(key)) },
+	}).Parse(text)
+	r.check(err)
+	var rendered strings.Builder
+	r.check(parsed.Execute(&rendered, r.variables))
+	return rendered.String()
+}

@@ -1,0 +1,160 @@
+package conformance
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// clientKind is the "kind" of a client connection in a trace event.
+const clientKind = json.Number("0")
+
+// trace is a trace message on its way into an outcome. Ids and times are dropped
+// after a check; what fails one is listed in the outcome.
+type trace struct {
+	shown      map[string]any
+	server     string   // its real name
+	hop        string   // as received; "" at the origin
+	renumbered string   // the same in the outcome
+	missing    []string // members that are absent or invalid
+	misplaced  []string // events that are out of order
+}
+
+// traces shows the trace messages that one subscription got in a step, and returns
+// how their hops were renumbered.
+func (n *normalizer) traces(messages []*message) (shown []any, hops map[string]string) {
+	var traces []*trace
+	for _, m := range messages {
+		traces = append(traces, n.trace(m))
+	}
+	hops = renumberHops(traces)
+	slices.SortStableFunc(traces, func(a, b *trace) int {
+		return cmp.Or(compareHops(a.renumbered, b.renumbered), cmp.Compare(canonical(a.shown), canonical(b.shown)))
+	})
+	for _, t := range traces {
+		shown = append(shown, t.shown)
+	}
+	return shown, hops
+}
+
+func (n *normalizer) trace(m *message) *trace {
+	var body any
+	data, err := m.decompressed()
+	if err == nil {
+		body, err = decode(data)
+	}
+	if err != nil {
+		return &trace{shown: map[string]any{"unreadable": "not JSON: " + err.Error()}}
+	}
+	t := &trace{shown: envelope(m)}
+	if encoding := m.encoding(); encoding != "" {
+		t.shown["encoding"] = encoding
+	}
+	maps.Copy(t.shown, asObject(body))
+	for _, key := range []string{"server", "request", "events"} {
+		if t.shown[key] == nil {
+			t.missing = append(t.missing, key)
+		}
+	}
+	n.traceServer(t)
+	n.traceRequest(t)
+	events := t.events()
+	for i, event := range events {
+		if event := asObject(event); event != nil {
+			n.traceEvent(t, i, event)
+		}
+	}
+	if len(events) > 0 {
+		sortValues(events[1:])
+	}
+	if t.missing != nil {
+		slices.Sort(t.missing)
+		t.shown["missing"] = slices.Compact(t.missing)
+	}
+	if t.misplaced != nil {
+		t.shown["order"] = t.misplaced
+	}
+	return t
+}
+
+func (t *trace) events() []any           { return asList(t.shown["events"]) }
+func (t *trace) request() map[string]any { return asObject(t.shown["request"]) }
+
+// traceServer keeps the name, cluster and domain.
+func (n *normalizer) traceServer(t *trace) {
+	server := asObject(t.shown["server"])
+	t.server = asString(server["name"])
+	shown := map[string]any{"name": n.name(t.server)}
+	for _, key := range []string{"cluster", "domain"} {
+		if value, ok := server[key]; ok {
+			shown[key] = value
+		}
+	}
+	for _, key := range []string{"id", "host", "ver", "seq", "time"} {
+		if server[key] == nil || server[key] == "" {
+			t.missing = append(t.missing, "server."+key)
+		}
+	}
+	t.shown["server"] = shown
+}
+
+// traceRequest shortens header values, and the size as if they had been sent so.
+func (n *normalizer) traceRequest(t *trace) {
+	for key, list := range asObject(t.request()["header"]) {
+		values := asList(list)
+		for i, value := range values {
+			if text, ok := value.(string); ok {
+				short := n.headerValue(key, text)
+				values[i] = short
+				t.resize(len(short) - len(text))
+			}
+		}
+		if key == hopHeader && len(values) > 0 {
+			t.hop = asString(values[0])
+		}
+	}
+}
+
+// resize changes the size of the traced message.
+func (t *trace) resize(bytes int) {
+	if size, err := strconv.Atoi(fmt.Sprint(t.request()["msgsize"])); err == nil {
+		t.request()["msgsize"] = size + bytes
+	}
+}
+
+// traceEvent normalizes the i-th event. Ingress must be first, a mapping second.
+func (n *normalizer) traceEvent(t *trace, i int, event map[string]any) {
+	kind := asString(event["type"])
+	if at, err := time.Parse(time.RFC3339Nano, asString(event["ts"])); err != nil || at.Year() < 2020 {
+		t.missing = append(t.missing, kind+".ts")
+	}
+	delete(event, "ts")
+	if kind == "in" || kind == "eg" {
+		number, _ := event["cid"].(json.Number)
+		delete(event, "cid")
+		if cid, err := strconv.ParseUint(number.String(), 10, 64); err != nil || cid == 0 {
+			t.missing = append(t.missing, kind+".cid")
+		} else if event["kind"] == clientKind { // it must be the one that INFO announced
+			event["cid"] = n.name(cmp.Or(n.clients[clientKey{t.server, cid}], "?"))
+		}
+	}
+	for key, value := range event {
+		text, ok := value.(string)
+		switch {
+		case !ok:
+		case key == "name" || key == "acc":
+			event[key] = n.name(text)
+		case slices.Contains([]string{"subj", "sub", "to", "from", "subject"}, key):
+			event[key] = subjectShape(text)
+		case key == "hop" && text == "":
+			delete(event, key)
+		}
+	}
+	if (kind == "in") != (i == 0) || kind == "sm" && i != 1 {
+		t.misplaced = append(t.misplaced, fmt.Sprintf("event %d is %q", i, kind))
+	}
+}

@@ -1,0 +1,58 @@
+package conformance
+
+import "time"
+
+const (
+	// patience is how long anything may take before a run gives up. It is no
+	// measure: what is expected is there long before, on any machine.
+	patience = 30 * time.Second
+
+	// A condition that nobody signals is looked at soon, then less and less often.
+	firstPoll   = 2 * time.Millisecond
+	longestPoll = 100 * time.Millisecond
+)
+
+// poll calls done until it reports true, and reports whether it did in time.
+func poll(limit time.Duration, done func() bool) bool {
+	deadline := time.Now().Add(limit)
+	for interval := firstPoll; !done(); interval = min(interval*3/2, longestPoll) {
+		if time.Now().After(deadline) {
+			return false
+		}
+		<-time.After(interval)
+	}
+	return true
+}
+
+// await polls until missing returns nil, and else fails with what it said last.
+func (r *run) await(missing func() error) {
+	r.t.Helper()
+	var err error
+	if !poll(patience, func() bool { err = missing(); return err == nil }) {
+		r.fatalf("after %v: %v", patience, err)
+	}
+}
+
+// elapse lets the time pass that a scenario states, for a timer of the server.
+func elapse(millis int) { <-time.After(duration(millis)) }
+
+func duration(millis int) time.Duration { return time.Duration(millis) * time.Millisecond }
+
+// closedInTime waits for a channel to be closed.
+func closedInTime(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	case <-time.After(patience):
+		return false
+	}
+}
+
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}
