@@ -40,7 +40,7 @@ bench: ## benchmarks
 
 # $(value RUN) keeps the $ at the end of a regular expression.
 bench-compare: build ## measure beside nats-server and update docs/performance.md; RUN (a regexp), ROUNDS (5) and SCALE (1) shorten it
-	peer=$$(.ci/peers) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/performance.md \
+	peer=$$(.ci/peers | grep /nats-server-v) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/performance.md \
 		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
 
 pictures: build ## take the pictures of the README anew, with chromium
