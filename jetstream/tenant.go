@@ -205,9 +205,6 @@ func (t *tenant) usageHere(tier int) api.Usage {
 // NoteRefused implements stream.Host.
 func (t *tenant) NoteRefused(why error) { t.engine.reserve.Refuse(why) }
 
-// FreeReserve implements Host.
-func (t *tenant) FreeReserve() bool { return t.engine.reserve.Release() }
-
 // serve subscribes to $JS.API.> in the account itself; see ignoreRequest.
 func (t *tenant) serve() error {
 	sub, err := t.account.HandlePrivate(api.Prefix+">", t.engine.ignoreRequest)
@@ -224,6 +221,9 @@ func (t *tenant) serve() error {
 func (t *tenant) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 	dir := ""
 	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 { // copies have to find what they had
+		if r := t.engine.reserve; r.IsFull() && (cfg.Replicas <= 1 || !r.Takes(newReplicaBytes)) {
+			return nil, errDiskFull
+		}
 		var err error
 		if dir, err = t.findFolder(cfg.Name); err != nil {
 			return nil, err

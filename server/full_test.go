@@ -259,6 +259,11 @@ func TestDisksFilledByOthers(t *testing.T) {
 			}
 			c.awaitRefusal()
 			c.awaitHealth(0, http.StatusOK, reserve.Remedy)
+			if x.servers == 1 {
+				if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), reserve.Remedy) {
+					t.Errorf("a new stream on the full disk: %v", err)
+				}
+			}
 			c.await("remove BIG", func(ctx context.Context) error { return x.remove(c, ctx) })
 			c.awaitRecovery()
 		})

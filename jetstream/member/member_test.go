@@ -46,7 +46,6 @@ type host struct{}
 func (host) AddUsage(*api.StreamConfig, int64)           {}
 func (host) Refuses(*api.StreamConfig, int64) *api.Error { return nil }
 func (host) NoteRefused(error)                           {}
-func (host) FreeReserve() bool                           { return false }
 func (host) MaxAckPending(*api.StreamConfig) int         { return 0 }
 func (host) AnswerDirect(*stream.Stream, string) ([]*core.Subscription, error) {
 	return nil, nil

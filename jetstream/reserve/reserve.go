@@ -213,6 +213,3 @@ func (r *Reserve) release(need int) bool {
 	r.left.Store(rest)
 	return true
 }
-
-// Release gives up space for one small write, and reports whether it could.
-func (r *Reserve) Release() bool { return r.release(smallBytes) }

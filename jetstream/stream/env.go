@@ -34,8 +34,6 @@ type Host interface {
 	Refuses(c *api.StreamConfig, size int64) *api.Error
 	// NoteRefused notes why a message was not stored.
 	NoteRefused(why error)
-	// FreeReserve makes room on a full disk, once, and reports whether it did.
-	FreeReserve() bool
 	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
 	MaxAckPending(c *api.StreamConfig) int
 	// AnswerDirect answers direct gets of a stream's messages, under its own name or that
