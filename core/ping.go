@@ -110,13 +110,21 @@ func (c *Conn) pingDue() {
 	p.mu.Unlock()
 	switch {
 	case stale:
-		c.broker.staleConns[c.Kind()].Add(1)
-		c.broker.log.Debugf("%s - Stale Client Connection - Closing", c)
-		c.Fail(protocol.ErrStale)
+		c.CloseStale()
 	case send:
 		c.Send([]byte(protocol.PingLine))
 	}
 }
+
+// CloseStale closes the connection of a peer that has stopped responding.
+func (c *Conn) CloseStale() {
+	c.broker.staleConns[c.Kind()].Add(1)
+	c.broker.log.Debugf("%s - Stale Client Connection - Closing", c)
+	c.Fail(protocol.ErrStale)
+}
+
+// LastRead returns when the peer has last sent anything.
+func (c *Conn) LastRead() time.Time { return time.Unix(0, c.lastRead.Load()) }
 
 // MeasureRTT sends a PING ahead of its time if the round trip is not known yet:
 // monitoring wants to show it.
@@ -158,11 +166,12 @@ func (c *Conn) NotePong() {
 	p := &c.ping
 	p.mu.Lock()
 	p.unanswered = 0
+	probed := len(p.awaited) > 0 && p.awaited[0] != nil // so the PONG is not for the PING of p.sent
 	if len(p.awaited) > 0 {
 		p.endOldestLocked()
 	}
 	now := time.Now()
-	if !p.sent.IsZero() {
+	if !p.sent.IsZero() && !probed {
 		p.measured = now
 		c.rtt.Store(max(int64(now.Sub(p.sent)), 1))
 		p.sent = time.Time{}

@@ -22,7 +22,8 @@ type Conn struct {
 	// Owned by the read loop.
 	core.Operations
 	accounts link.AccountCache
-	urls     []string // of this cluster, as sent on an accepted connection
+	urls     []string      // of this cluster, as sent on an accepted connection
+	ended    chan struct{} // closed when a dialed connection has ended
 
 	info       atomic.Pointer[protocol.Info] // the other server's INFO
 	registered atomic.Bool

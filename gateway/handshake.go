@@ -35,17 +35,11 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 // serveDialed serves a connection that this server made: the other one speaks first.
 func (m *Manager) serveDialed(nc net.Conn, r *remote, host string) *Conn {
 	c := m.newConn(nc, r)
-	if cfg, limit := r.tls(m.settings()); cfg != nil {
-		cfg = cfg.Clone()
-		if cfg.ServerName == "" {
-			m.mu.Lock()
-			cfg.ServerName = netx.HostName(host, r.addresses())
-			m.mu.Unlock()
-		}
-		if !c.secure(tls.Client(nc, cfg), limit) {
-			return c
-		}
+	if cfg, limit := r.clientTLS(host); cfg != nil && !c.secure(tls.Client(nc, cfg), limit) {
+		return c
 	}
+	c.ended = make(chan struct{})
+	defer close(c.ended)
 	c.awaitInfo()
 	c.conn.Serve()
 	return c
@@ -153,6 +147,7 @@ func (c *Conn) handleGreeting(info *protocol.Info) error {
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pings().Interval, m.settings().PingMax, true)
 	m.learnURLs(c.remote, info.GatewayURLs, true)
+	c.startFailover(info.ServerID)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/link"
@@ -20,6 +21,8 @@ type remote struct {
 	name    string
 	hash    string
 	config  *Remote // nil unless configured
+
+	preferred atomic.Pointer[string] // the address that the failover has chosen for the next attempt
 
 	// Guarded by the manager's mu.
 	learned map[string]bool // addresses that its servers announced
@@ -48,6 +51,23 @@ func (r *remote) addresses() []string {
 	}
 	slices.Sort(list)
 	return slices.Compact(list)
+}
+
+// listAddresses is addresses for callers without the lock.
+func (r *remote) listAddresses() []string {
+	r.manager.mu.Lock()
+	defer r.manager.mu.Unlock()
+	return r.addresses()
+}
+
+// clientTLS is tls for a connection to one host.
+func (r *remote) clientTLS(host string) (*tls.Config, time.Duration) {
+	cfg, limit := r.tls(r.manager.settings())
+	if cfg != nil && cfg.ServerName == "" {
+		cfg = cfg.Clone()
+		cfg.ServerName = netx.HostName(host, r.listAddresses())
+	}
+	return cfg, limit
 }
 
 // tls returns the TLS configuration and timeout for the cluster, nil for no TLS.
@@ -116,7 +136,7 @@ func (r *remote) NextAttempt(failures int) (pause time.Duration, again bool) {
 		return 0, false
 	}
 	pause = rand.N(dialJitter)
-	if r.config != nil || failures > 0 {
+	if r.config != nil && r.preferred.Load() == nil || failures > 0 {
 		pause += r.manager.roundPause(failures)
 	}
 	return pause, true
@@ -133,10 +153,11 @@ func (m *Manager) roundPause(failures int) time.Duration {
 // dialRound tries each address once and reports whether there was a connection; it
 // returns when that has ended.
 func (m *Manager) dialRound(r *remote) bool {
-	m.mu.Lock()
-	addresses := r.addresses()
-	m.mu.Unlock()
+	addresses := r.listAddresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
+	if first := r.preferred.Swap(nil); first != nil {
+		addresses = slices.Insert(addresses, 0, *first)
+	}
 	for _, addr := range addresses {
 		host, port, err := netx.HostPort(addr, defaultPort)
 		if err != nil {

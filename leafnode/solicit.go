@@ -30,6 +30,9 @@ type dialer struct {
 	latest  atomic.Pointer[Remote] // for the next attempt; nil once a reload has removed it
 	conn    atomic.Pointer[Conn]   // the last that it made
 
+	known     atomic.Pointer[[]*url.URL] // a copy of urls, for the failover
+	preferred atomic.Pointer[string]     // the address that the failover has chosen for the next attempt
+
 	// Owned by run.
 	remote  *Remote
 	urls    []*url.URL // the next one first
@@ -53,6 +56,7 @@ func (m *Manager) newDialer(r *Remote) *dialer {
 		rand.Shuffle(len(d.urls), func(i, j int) { d.urls[i], d.urls[j] = d.urls[j], d.urls[i] })
 	}
 	d.latest.Store(r)
+	d.known.Store(&r.URLs)
 	return d
 }
 
@@ -87,6 +91,8 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 	switch {
 	case d.retryAfter > 0:
 		return d.retryAfter, true
+	case d.preferred.Load() != nil:
+		return 0, true
 	case failures > 0:
 		return d.pause + rand.N(d.pause), true
 	}
@@ -97,6 +103,10 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 func (d *dialer) next() *url.URL {
 	if d.current != nil && len(d.urls) > 1 && d.current == d.urls[0] {
 		d.urls = append(d.urls[1:], d.current)
+	}
+	if a := d.preferred.Swap(nil); a != nil {
+		i := max(indexOfAddress(d.urls, *a), 0)
+		d.urls = slices.Concat(d.urls[i:], d.urls[:i])
 	}
 	d.current = d.urls[0]
 	return d.current
@@ -113,11 +123,16 @@ func (d *dialer) addDiscovered(info *protocol.Info) {
 	}
 	var urls []*url.URL
 	for _, a := range addrs {
-		if !slices.ContainsFunc(d.remote.URLs, func(u *url.URL) bool { return address(u) == a }) {
+		if indexOfAddress(d.remote.URLs, a) < 0 {
 			urls = append(urls, &url.URL{Scheme: scheme, Path: path, Host: a})
 		}
 	}
 	d.urls = append(urls, d.remote.URLs...)
+	d.known.Store(new(slices.Clone(d.urls)))
+}
+
+func indexOfAddress(urls []*url.URL, a string) int {
+	return slices.IndexFunc(urls, func(u *url.URL) bool { return address(u) == a })
 }
 
 func address(u *url.URL) string {
@@ -180,6 +195,10 @@ func (d *dialer) connect() (*Conn, error) {
 		c.conn.Discard(protocol.AuthenticationFailure)
 		return nil, err
 	}
+	done := make(chan struct{})
+	defer close(done)
+	failover := d.newFailover(c, info.ServerID)
+	d.manager.deps.Broker.Go("leafnode failover", func() { failover.Watch(done) })
 	c.conn.Serve()
 	return c, nil
 }
@@ -202,7 +221,7 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 		return nil, nil, err
 	}
 	nc = c.compress(nc, s)
-	info, err = readInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfo))
+	info, err = link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfo))
 	return info, nc, err
 }
 
@@ -212,11 +231,7 @@ var errHandshake = errors.New("tls handshake")
 // errDistrusted is the error for a hub that lost its trust in a reload during the handshake.
 var errDistrusted = errors.New("the hub's certificate is no longer trusted")
 
-// errWrongPort is the error for a dialed port that is no leafnode port.
-var errWrongPort = errors.New("attempted to connect to wrong port")
-
-// awaitInfo waits for the hub's INFO and starts TLS. It reads byte by byte, so as not to read past
-// INFO.
+// awaitInfo waits for the hub's INFO and starts TLS.
 func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, error) {
 	r := d.remote
 	var err error
@@ -231,12 +246,12 @@ func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, e
 			return nil, nil, fmt.Errorf("websocket: %w", err)
 		}
 	}
-	info, err := readInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfo))
+	info, err := link.ReadInfo(nc, or(r.FirstInfoTimeout, defaultFirstInfo))
 	if err != nil {
 		return nil, nil, err
 	}
 	if info.ClientID == 0 || len(info.LeafURLs) == 0 {
-		return nil, nil, errWrongPort
+		return nil, nil, link.ErrWrongPort
 	}
 	if !secured && !overWeb(u) && (info.TLSRequired || r.TLS != nil || u.Scheme == "tls") {
 		if nc, err = d.secure(nc, u); err != nil {
@@ -274,37 +289,4 @@ func (d *dialer) upgrade(nc net.Conn, u *url.URL) (net.Conn, error) {
 		Compression: d.remote.WSCompression, NoMasking: d.remote.WSNoMasking,
 		Timeout: or(d.remote.FirstInfoTimeout, defaultFirstInfo), MaxMessage: d.manager.settings().MaxPending,
 	})
-}
-
-// maxInfo bounds the first line of a hub.
-const maxInfo = 64 << 10
-
-// readInfo reads one line, which has to be INFO.
-func readInfo(nc net.Conn, limit time.Duration) (*protocol.Info, error) {
-	if err := nc.SetReadDeadline(time.Now().Add(limit)); err != nil {
-		return nil, err
-	}
-	var line []byte
-	b := make([]byte, 1)
-	for len(line) < maxInfo {
-		if _, err := nc.Read(b); err != nil {
-			return nil, fmt.Errorf("first INFO: %w", err)
-		}
-		if b[0] != '\n' {
-			line = append(line, b[0])
-			continue
-		}
-		if len(line) < 4 || string(line[:4]) != "INFO" {
-			return nil, errWrongPort
-		}
-		info, err := protocol.ParseInfo(line[4:])
-		if err != nil {
-			return nil, fmt.Errorf("first INFO: %w", err)
-		}
-		if err := nc.SetReadDeadline(time.Time{}); err != nil {
-			return nil, err
-		}
-		return info, nil
-	}
-	return nil, errWrongPort
 }

@@ -1,36 +1,6 @@
 package leafnode
 
-import (
-	"io"
-	"net"
-	"testing"
-	"time"
-)
-
-// The first line of a hub is read as an INFO or an error, whatever it is, and nothing
-// behind it is read. [L-3]
-func FuzzFirstInfo(f *testing.F) {
-	for _, s := range []string{"INFO {}\r\n", "INFO {\"client_id\":1} \r\n", "INFO {\r\n", "PING\r\n", "\n", "I", "INFO {\"cluster\":1}\r\n"} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, said []byte) {
-		ours, theirs := net.Pipe()
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			_, _ = theirs.Write(said) // cut short when the reader has had enough
-			_ = theirs.Close()
-		}()
-		info, err := readInfo(ours, time.Second)
-		if (info == nil) == (err == nil) {
-			t.Errorf("%q gives %v and %v", said, info, err)
-		}
-		if err := ours.Close(); err != nil && err != io.EOF {
-			t.Error(err)
-		}
-		<-done
-	})
-}
+import "testing"
 
 // Versions compare by number. [L-19]
 func TestOld(t *testing.T) {

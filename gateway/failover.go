@@ -1,0 +1,43 @@
+package gateway
+
+import (
+	"crypto/tls"
+
+	"github.com/midge-nats/midge/internal/link"
+	"github.com/midge-nats/midge/internal/netx"
+)
+
+// startFailover watches an outbound connection until it has ended. [G-42]
+func (c *Conn) startFailover(serverID string) {
+	m, r := c.manager, c.remote
+	failover := &link.Failover{
+		Conn: c.conn, ServerID: serverID, Addresses: r.listAddresses, Greet: r.greet,
+		Prefer: func(address string) { r.preferred.Store(&address) },
+	}
+	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
+}
+
+// greet implements link.Failover's Greet. It presents no credentials.
+func (r *remote) greet(address string) (serverID string) {
+	host, port, err := netx.HostPort(address, defaultPort)
+	if err != nil {
+		return ""
+	}
+	nc, err := new(netx.Dialer).Dial(r.manager.settings().Network, host, port, link.GreetTimeout)
+	if err != nil {
+		return ""
+	}
+	defer nc.Close()
+	if cfg, limit := r.clientTLS(host); cfg != nil {
+		tc := tls.Client(nc, cfg)
+		if netx.Handshake(tc, limit) != nil {
+			return ""
+		}
+		nc = tc
+	}
+	info, err := link.ReadInfo(nc, link.GreetTimeout)
+	if err != nil || info.Gateway != r.name {
+		return ""
+	}
+	return info.ServerID
+}

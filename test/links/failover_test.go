@@ -1,0 +1,114 @@
+package links_test
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// dialing has the configurations by which a server dials one of the cluster FAR, and learns of the other.
+var dialing = map[string]struct{ far, near string }{
+	"gateway": {
+		`gateway { name: FAR, listen: "127.0.0.1:%d" }`,
+		`gateway { name: NEAR, listen: "127.0.0.1:-1", gateways: [{name: FAR, urls: [%s]}] }`,
+	},
+	"leafnode": {
+		`leafnodes { listen: "127.0.0.1:%d" }`,
+		`leafnodes { remotes: [{urls: [%s]}] }`,
+	},
+}
+
+// startFar starts two servers of a cluster that both respond to "echo". It returns where they are dialed.
+func startFar(t *testing.T, config string) (servers [2]harness.Server, addresses [2]string) {
+	routes := ""
+	for i := range servers {
+		port := harness.FreePort(t)
+		servers[i] = harness.StartBinary(t, fmt.Sprintf("server_name: F%d\ncluster { name: FAR, listen: \"127.0.0.1:-1\", routes: [%s] }\n"+config, i, routes, port))
+		routes, addresses[i] = fmt.Sprintf(`"nats://%s"`, servers[i].ClusterAddr()), fmt.Sprint("127.0.0.1:", port)
+	}
+	clients := [2]*nats.Conn{harness.Connect(t, servers[0]), harness.Connect(t, servers[1])}
+	for _, nc := range clients {
+		if _, err := nc.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	harness.Reaches(t, clients[0], clients[1], "there")
+	harness.Reaches(t, clients[1], clients[0], "back")
+	return servers, addresses
+}
+
+// echoes reports whether a request is answered soon.
+func echoes(nc *nats.Conn, size int) bool {
+	_, err := nc.Request("echo", make([]byte, size), 200*time.Millisecond)
+	return err == nil
+}
+
+// A frozen server does not cut off its whole cluster until the pings give up, which takes 30 s at least.
+// [G-42] [L-37]
+func TestFrozenServerIsLeft(t *testing.T) {
+	t.Parallel()
+	for kind, config := range dialing {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			far, addresses := startFar(t, config.far)
+			near := harness.StartEmbedded(t, "server_name: N\n"+fmt.Sprintf(config.near, `"nats://`+addresses[0]+`"`))
+			nc := harness.Connect(t, near)
+			harness.Until(t, "a response", func() bool { return echoes(nc, 0) })
+			defer harness.Pause(t, far[0])()
+			harness.Until(t, "a response of the other server", func() bool { return echoes(nc, 1<<19) }) // which fill the socket
+			if want := `Server "F0" does not respond, connecting to ` + addresses[1]; !strings.Contains(near.Log(), want) {
+				t.Errorf("the log lacks %q", want)
+			}
+		})
+	}
+}
+
+// A connection that is only slow stays, with all that is queued for it. [G-42] [L-37]
+func TestSlowLinkStays(t *testing.T) {
+	t.Parallel()
+	for kind, config := range dialing {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			far, addresses := startFar(t, config.far)
+			cable := harness.NewCable(t, addresses[0])
+			nobody, attempts := countConnections(t)
+			near := harness.StartEmbedded(t, "server_name: N\n"+fmt.Sprintf(config.near, fmt.Sprintf(`"nats://%s", "nats://%s"`, cable.Addr(), nobody)))
+			nc, sub := harness.Connect(t, near), harness.Subscribe(t, harness.Connect(t, far[1]), "queued")
+			harness.Until(t, "interest", func() bool { return echoes(nc, 0) && harness.Knows(t, far[0], "queued") })
+			harness.Reaches(t, nc, harness.Connect(t, far[0]), "sync")
+			before := attempts.Load()
+			cable.Hold("queued")
+			harness.Publish(t, nc, "queued", "all the while")
+			harness.Until(t, "two searches for another server", func() bool { return !echoes(nc, 0) && attempts.Load() >= before+2 })
+			cable.Release()
+			harness.Expect(t, sub, "queued", "all the while")
+			if strings.Contains(near.Log(), "does not respond") {
+				t.Error("the connection was replaced")
+			}
+		})
+	}
+}
+
+// countConnections returns an address at which each connection is counted and closed.
+func countConnections(t *testing.T) (address string, count *atomic.Int32) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	count = new(atomic.Int32)
+	go func() {
+		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
+			count.Add(1)
+			_ = nc.Close()
+		}
+	}()
+	return l.Addr().String(), count
+}
