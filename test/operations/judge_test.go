@@ -1,0 +1,244 @@
+package operations_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// settleTime is how long after the end of trouble the servers may differ from the model.
+const settleTime = 20 * time.Second
+
+// judge ends the trouble, waits until the servers agree with the model, and reads all that they have acknowledged.
+func (w *world) judge() {
+	w.stopLoad()
+	w.endTrouble()
+	for _, s := range w.streams {
+		w.prepare(s)
+	}
+	deadline := time.Now().Add(settleTime)
+	w.await(deadline, fmt.Sprintf("not settled %v after the trouble", settleTime), w.checkSettled)
+	w.note("  settled")
+	for _, s := range w.streams {
+		s.fewest, s.exposed = s.replicas, false
+		w.judgeContents(s)
+	}
+	for _, srv := range w.servers {
+		if text := srv.findPanic(); text != "" {
+			w.fail("%s has panicked: %s", srv.name, text)
+		}
+	}
+	w.startLoad()
+}
+
+// checkSettled returns the first difference between the servers and the model.
+func (w *world) checkSettled() error {
+	pages := map[*server]*api.Jsz{}
+	for _, d := range []*domain{w.hub, w.edge} {
+		if err := w.checkHealth(d); err != nil {
+			return err
+		}
+	}
+	infos := map[*stream]*streamInfo{}
+	for _, s := range w.streams {
+		infos[s] = new(streamInfo)
+		if err := w.checkReplicas(s, infos[s]); err != nil {
+			return fmt.Errorf("%v: %w", s, err)
+		}
+	}
+	for _, srv := range w.servers {
+		var err error
+		if pages[srv], err = srv.readJsz(); err != nil {
+			return err
+		}
+		if err := errors.Join(w.checkServer(srv, pages[srv], infos), w.checkFiles(srv)); err != nil {
+			return fmt.Errorf("%s: %w", srv.name, err)
+		}
+		for _, acc := range w.accountsOf(srv.domain) {
+			if err := w.checkUsage(srv, acc, infos); err != nil {
+				return err
+			}
+		}
+	}
+	for _, s := range w.streams {
+		if s.origin == nil {
+			continue
+		}
+		if seqs := s.origin.ledger.present(); len(seqs) > 0 && infos[s].State.LastSeq < seqs[len(seqs)-1] {
+			return fmt.Errorf("%v is at %d, its origin at %d", s, infos[s].State.LastSeq, seqs[len(seqs)-1])
+		}
+	}
+	return nil
+}
+
+// checkHealth expects that all servers of a domain are green, and are its meta group.
+func (w *world) checkHealth(d *domain) error {
+	if d == nil {
+		return nil
+	}
+	for _, srv := range d.servers {
+		if status, body, err := srv.get("healthz"); status != http.StatusOK {
+			return fmt.Errorf("%s is not healthy: %d %s %v", srv.name, status, strings.Join(strings.Fields(string(body)), " "), err)
+		}
+	}
+	return checkMetaGroup(d.servers)
+}
+
+func checkMetaGroup(members []*server) error {
+	for _, srv := range members {
+		page, err := srv.readJsz()
+		if err != nil {
+			return err
+		}
+		if page.Meta.Size != len(members) || findServer(members, page.Meta.Leader) == nil {
+			return fmt.Errorf("%s sees a meta group of %d led by %q, want %d servers", srv.name, page.Meta.Size, page.Meta.Leader, len(members))
+		}
+	}
+	return nil
+}
+
+func findServer(servers []*server, name string) *server {
+	if i := slices.IndexFunc(servers, func(srv *server) bool { return srv.name == name }); i >= 0 {
+		return servers[i]
+	}
+	return nil
+}
+
+// checkReplicas expects that a stream has its current replicas where they belong, and notes their servers.
+func (w *world) checkReplicas(s *stream, info *streamInfo) error {
+	c, err := w.connect(s.account)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(w.t.Context(), requestTimeout)
+	defer cancel()
+	if err := c.request(ctx, "STREAM.INFO."+s.name, nil, info); err != nil {
+		return err
+	}
+	if d := info.Cluster.Desired; d != nil {
+		return fmt.Errorf("it is still changing: %+v", d.Status)
+	}
+	names := []string{info.Cluster.Leader}
+	for _, r := range info.Cluster.Replicas {
+		if !r.Current || r.Offline {
+			return fmt.Errorf("its replica on %s is not current", r.Name)
+		}
+		names = append(names, r.Name)
+	}
+	s.holders = filter(s.account.domain.candidates(s.placement), func(srv *server) bool { return slices.Contains(names, srv.name) })
+	if len(names) != s.replicas || len(s.holders) != s.replicas || info.Config.Replicas != s.replicas {
+		return fmt.Errorf("it is on %q with num_replicas %d", names, info.Config.Replicas)
+	}
+	return nil
+}
+
+// checkServer expects that a server has exactly its replicas, each with the leader's state and the model's settings.
+func (w *world) checkServer(srv *server, page *api.Jsz, infos map[*stream]*streamInfo) error {
+	has := map[string]*api.StreamDetail{}
+	for _, acc := range page.Details {
+		for _, detail := range acc.Streams {
+			has[detail.Name] = detail
+		}
+	}
+	var bytes uint64
+	for _, s := range filter(w.streams, func(s *stream) bool { return s.mayBeOn(srv) }) {
+		got, want := has[s.name], infos[s].State
+		if got == nil || got.State == nil || got.Config == nil {
+			return fmt.Errorf("it lacks %v", s)
+		}
+		if st := got.State; st.Messages != want.Msgs || st.Bytes != want.Bytes || st.LastSeq != want.LastSeq || int(st.Consumers) != want.Consumers {
+			return fmt.Errorf("its replica of %v has %+v, the leader's %+v", s, *st, want)
+		}
+		if c := got.Config; c.Description != s.config.Description || c.AllowDirect != s.config.AllowDirect || int(c.Replicas) != s.replicas {
+			return fmt.Errorf("its replica of %v has outdated settings: %q, allow_direct %t, R%d", s, c.Description, c.AllowDirect, c.Replicas)
+		}
+		bytes += want.Bytes
+		delete(has, s.name)
+	}
+	for name := range has {
+		return fmt.Errorf("it still has %s", name)
+	}
+	if used := uint64(page.Memory + page.Storage); used != bytes {
+		return fmt.Errorf("its usage is %d bytes, its replicas have %d", used, bytes)
+	}
+	return nil
+}
+
+// checkFiles expects a directory only for the accounts and replicas that a server has.
+func (w *world) checkFiles(srv *server) error {
+	root := filepath.Join(srv.storeDir(), "jetstream")
+	for _, path := range must[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
+		id, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
+		name, _, aside := strings.Cut(name, ".aside-")
+		if !aside && !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && s.mayBeOn(srv) }) {
+			return fmt.Errorf("files are left in %s", strings.TrimPrefix(path, root))
+		}
+	}
+	return nil
+}
+
+// readAccount returns account info from a server, by tier, if that has the account's present limits.
+// An account without tiers has the tier 0.
+func (w *world) readAccount(srv *server, acc *account) (map[int]jetstream.Tier, error) {
+	c, err := w.connectTo(srv, acc)
+	if err != nil {
+		return nil, fmt.Errorf("account %s: %w", acc.name, err)
+	}
+	ctx, cancel := context.WithTimeout(w.t.Context(), requestTimeout)
+	defer cancel()
+	info, err := c.AccountInfo(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("account info of %s on %s: %w", acc.name, srv.name, err)
+	}
+	tiers := map[int]jetstream.Tier{}
+	if acc.tiers == nil {
+		tiers[0] = info.Tier
+	}
+	for _, n := range acc.tiers {
+		tiers[n] = info.Tiers[fmt.Sprint("R", n)]
+	}
+	for _, tier := range tiers {
+		if got := max(tier.Limits.MaxStreams, 0); got != acc.maxStreams {
+			if w.setup.accounts == cacheResolver || w.setup.accounts == urlResolver {
+				w.pushTo(srv, acc) // these do not ask for a push that they have missed
+			}
+			return nil, fmt.Errorf("%s has max_streams %d on %s, want %d", acc.name, got, srv.name, acc.maxStreams)
+		}
+	}
+	return tiers, nil
+}
+
+// checkUsage expects that a server counts for an account exactly what its streams have.
+func (w *world) checkUsage(srv *server, acc *account, infos map[*stream]*streamInfo) error {
+	tiers, err := w.readAccount(srv, acc)
+	type usage struct {
+		memory, file       uint64
+		streams, consumers int
+	}
+	for n, tier := range tiers {
+		var want usage
+		for _, s := range w.streamsOf(acc, n) {
+			state := infos[s].State
+			if bytes := state.Bytes * uint64(s.replicas); s.memory {
+				want.memory += bytes
+			} else {
+				want.file += bytes
+			}
+			want.streams++
+			want.consumers += state.Consumers
+		}
+		if got := (usage{tier.Memory, tier.Store, tier.Streams, tier.Consumers}); got != want {
+			return fmt.Errorf("the usage of %s (tier %d) on %s is %+v, want %+v", acc.name, n, srv.name, got, want)
+		}
+	}
+	return err
+}
