@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
 )
 
 // judgeContents compares a settled stream with its ledger.
@@ -37,26 +38,39 @@ type storedMessage struct {
 }
 
 // getMessage asks the leader for a message. Its sequence is 0 if there is none.
-func (w *world) getMessage(s *stream, request fields) (seq uint64, data string) {
+func (a attempt) getMessage(stream string, request fields) (seq uint64, data string, err error) {
 	var res storedMessage
-	w.call(s.account, s, "read "+s.name, func(a attempt) error {
-		if err := a.request(a.ctx, "STREAM.MSG.GET."+s.name, request, &res); code(err) != 10037 {
-			return err
-		}
-		return nil
-	})
-	return res.Message.Seq, string(res.Message.Data)
+	if err = a.request(a.ctx, "STREAM.MSG.GET."+stream, request, &res); code(err) == 10037 {
+		err = nil
+	}
+	return res.Message.Seq, string(res.Message.Data), err
 }
 
+// readMessages returns all payloads by sequence. It asks for many at once, since each read waits for the replicas.
 func (w *world) readMessages(s *stream) map[uint64]string {
+	const width = 64
+	var info streamInfo
+	w.callAPI(s, "STREAM.INFO."+s.name, nil, &info)
 	has := map[uint64]string{}
-	for next := uint64(1); ; {
-		seq, data := w.getMessage(s, fields{"seq": next, "next_by_subj": ">"})
-		if seq == 0 {
-			return has
+	for from := max(info.State.FirstSeq, 1); from <= info.State.LastSeq; from += width {
+		payloads := make([]string, min(width, info.State.LastSeq-from+1))
+		w.call(s.account, s, "read "+s.name, func(a attempt) error {
+			var readers errgroup.Group
+			for i := range payloads {
+				readers.Go(func() (err error) {
+					_, payloads[i], err = a.getMessage(s.name, fields{"seq": from + uint64(i)})
+					return err
+				})
+			}
+			return readers.Wait()
+		})
+		for i, data := range payloads {
+			if data != "" {
+				has[from+uint64(i)] = data
+			}
 		}
-		has[seq], next = data, seq+1
 	}
+	return has
 }
 
 // judgeMessages expects all that was acknowledged, each once. Publishes without a response may be there too.
@@ -102,7 +116,12 @@ func (w *world) judgeConsumers(s *stream, has map[uint64]string) {
 
 func (w *world) judgeValues(s *stream) {
 	for key, want := range s.ledger.values {
-		seq, data := w.getMessage(s, fields{"last_by_subj": "$KV." + s.bucketName() + "." + key})
+		var seq uint64
+		var data string
+		w.call(s.account, s, "read "+s.name, func(a attempt) (err error) {
+			seq, data, err = a.getMessage(s.name, fields{"last_by_subj": "$KV." + s.bucketName() + "." + key})
+			return err
+		})
 		if data != want.data && !(want.repeated && seq > want.revision) {
 			w.fail("%v has lost %s: it has %.30q at %d, acknowledged was %.30q at %d", s, key, data, seq, want.data, want.revision)
 		}

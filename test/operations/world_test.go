@@ -90,7 +90,7 @@ func (w *world) startLoad() {
 	w.stopLoad = func() { cancel(); publishers.Wait() }
 	for range 2 {
 		publishers.Go(func() {
-			for pace := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-pace {
+			for pace := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-pace {
 				w.mu.Lock()
 				s := pick(rand.New(rand.NewPCG(rand.Uint64(), 0)), filter(w.streams, func(s *stream) bool { return s.loaded })...)
 				w.mu.Unlock()
