@@ -65,9 +65,13 @@ func (t *tenant) enlistOn(s *stream.Stream, l *meta.Listing, c *api.StreamConfig
 		entry.Group, entry.Identity, entry.Holder = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), t.engine.opts.ServerName
 	}
 	sh := t.engine.shared.Load()
+	before := l
+	if entry.Group != "" && l.Settings == nil { // l stands for a stream that is being restored
+		before = t.listing(s.Name)
+	}
 	err := sh.list.Enlist(t.name, &entry, c, false)
 	if err == nil { // the answer and the next call depend on the new listing
-		sh.streams.AwaitChanged(meta.Key{Account: t.name, Stream: s.Name}, l)
+		sh.streams.AwaitChanged(meta.Key{Account: t.name, Stream: s.Name}, before)
 	}
 	return err
 }
