@@ -14,8 +14,11 @@ func (c *Consumer) Meta() *layout.ConsumerMeta {
 }
 
 // IsVolatile reports whether the consumer is in memory while its stream is on disk. On a stream with
-// several copies mem_storage does not have that effect: the next leader needs the consumer. [JC-52]
-func (c *Consumer) IsVolatile() bool { return c.cfg.MemoryStorage && c.env.Dir != "" && !c.stored }
+// several copies mem_storage does not have that effect: the next leader needs the consumer. A direct
+// consumer is always volatile: it has no metadata, so nothing would remove its state after a restart. [JC-52]
+func (c *Consumer) IsVolatile() bool {
+	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stored
+}
 
 // StoreState puts a volatile consumer into the store of its stream, which is about to get copies.
 func (c *Consumer) StoreState() error {
@@ -71,7 +74,7 @@ func (c *Consumer) RemoveMeta() error {
 
 // survivesRestart reports whether the consumer survives a restart.
 func (c *Consumer) survivesRestart() bool {
-	return c.env.Dir != "" && !c.IsVolatile() && !c.cfg.Direct
+	return c.env.Dir != "" && !c.IsVolatile()
 }
 
 // leavesNote reports whether an in-memory consumer saves its metadata anyway, so that after a
