@@ -161,7 +161,7 @@ func (w *world) drawConsume() step {
 func (w *world) consume(s *stream, consumer string) {
 	var m *nats.Msg
 	w.call(s.account, s, "pull from "+s.name, func(a attempt) (err error) {
-		m, err = a.Conn().RequestWithContext(a.ctx, "$JS.API.CONSUMER.MSG.NEXT."+s.name+"."+consumer, []byte(`{"batch":1,"no_wait":true}`))
+		m, err = a.pull(s.name, consumer)
 		if err == nil && m.Reply == "" && m.Header.Get("Status") != "404" {
 			return errors.Join(statusErrors[m.Header.Get("Description")], fmt.Errorf("status %v", m.Header))
 		}
@@ -179,6 +179,19 @@ func (w *world) consume(s *stream, consumer string) {
 	if s.retention != jetstream.LimitsPolicy {
 		s.ledger.removed[seq] = true
 	}
+}
+
+// pull asks for one message. It needs an inbox of its own, since the message keeps its subject.
+func (a attempt) pull(stream, consumer string) (*nats.Msg, error) {
+	sub, err := a.Conn().SubscribeSync(nats.NewInbox())
+	if err != nil {
+		return nil, err
+	}
+	defer sub.Unsubscribe()
+	if err := a.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, sub.Subject, []byte(`{"batch":1,"no_wait":true}`)); err != nil {
+		return nil, err
+	}
+	return sub.NextMsgWithContext(a.ctx)
 }
 
 // statusErrors are the statuses with which a pull may end, by their descriptions.
