@@ -25,7 +25,7 @@ func CheckConsumerUpdate(old, next *ConsumerConfig) *Error {
 		return refuse("heart beats can not be updated")
 	case old.FlowControl != next.FlowControl:
 		return refuse("flow control can not be updated")
-	case old.MemoryStorage != next.MemoryStorage:
+	case old.MemoryStorage != next.MemoryStorage || old.Direct != next.Direct: // a direct consumer is in memory
 		return refuse("storage type can not be updated")
 	case old.Push() && !next.Push():
 		return refuse("can not update push consumer to pull based")
