@@ -2,6 +2,7 @@ package operations_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 )
 
@@ -75,7 +77,7 @@ func (w *world) sign(acc *account) {
 	claims.Name = acc.name
 	limits := jwt.JetStreamLimits{MemoryStorage: -1, DiskStorage: -1, Streams: -1, Consumer: -1}
 	if acc.maxStreams > 0 {
-		limits = jwt.JetStreamLimits{MemoryStorage: accountBytes, DiskStorage: accountBytes, Streams: int64(acc.maxStreams), Consumer: -1}
+		limits = jwt.JetStreamLimits{MemoryStorage: acc.maxBytes, DiskStorage: acc.maxBytes, Streams: int64(acc.maxStreams), Consumer: -1}
 	}
 	for _, n := range acc.tiers {
 		claims.Limits.JetStreamTieredLimits[fmt.Sprint("R", n)] = limits
@@ -135,7 +137,7 @@ func (w *world) reloadAccounts() {
 
 // newAccount adds an account of the hub to the model.
 func (w *world) newAccount() *account {
-	acc := &account{name: w.newName("A"), domain: w.hub, maxStreams: pick(w.rng, 0, 4, 6)}
+	acc := &account{name: w.newName("A"), domain: w.hub, maxBytes: accountBytes, maxStreams: pick(w.rng, 0, 4, 6)}
 	acc.id = acc.name
 	if acc.maxStreams > 0 && w.setup.accounts != configured {
 		acc.tiers = pick(w.rng, nil, []int{3}, []int{1, 2, 3, 5})
@@ -190,17 +192,60 @@ func (w *world) createEarly(s *stream) {
 func (w *world) drawChangeAccount() step {
 	acc := pick(w.rng, w.accountsOf(w.hub)...)
 	acc.maxStreams = max(acc.maxStreams, len(filter(w.streams, func(s *stream) bool { return s.account == acc }))) + 1
-	return step{fmt.Sprintf("change account %s to %s", acc.name, acc.describeLimits()), func() {
-		w.sign(acc)
-		w.spread(acc)
-		w.await(time.Now().Add(settleTime), "the servers that are up apply the limits", func() error {
-			for _, srv := range filter(w.hub.servers, func(srv *server) bool { return srv.url != "" }) {
-				if _, err := w.readAccount(srv, acc); err != nil {
-					return err
+	return step{fmt.Sprintf("change account %s to %s", acc.name, acc.describeLimits()), func() { w.changeAccount(acc) }}
+}
+
+// changeAccount gives the servers an account's present limits, and waits until those that are up have them.
+func (w *world) changeAccount(acc *account) {
+	w.sign(acc)
+	w.spread(acc)
+	w.await(time.Now().Add(settleTime), "the servers that are up apply the limits", func() error {
+		for _, srv := range filter(w.hub.servers, func(srv *server) bool { return srv.url != "" }) {
+			if _, err := w.readAccount(srv, acc); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// drawProbeLimit lowers an account's limit of storage to a little above its usage for a moment. A small message has
+// to fit, and a large one must not. Account info does not show this: it asks the servers, while limits are enforced
+// with what they have reported.
+func (w *world) drawProbeLimit() step {
+	const roomBytes = 1500
+	s := w.pickStream(func(s *stream) bool { return isPlain(s) && s.account.maxStreams > 0 && s.account.tiers == nil })
+	if s == nil {
+		return step{}
+	}
+	acc := s.account
+	return step{fmt.Sprint("probe the limit of storage with ", s), func() {
+		w.settle()
+		var usage map[int]jetstream.Tier
+		w.call(acc, nil, "account info", func(a attempt) (err error) { usage, err = w.readAccount(a.server, acc); return err })
+		if acc.maxBytes = int64(usage[0].Store) + roomBytes; s.memory {
+			acc.maxBytes = int64(usage[0].Memory) + roomBytes
+		}
+		w.changeAccount(acc)
+		publish := func(size int) (err error) {
+			w.call(acc, s, "publish to "+s.name, func(a attempt) error {
+				if err = w.publish(a.ctx, a.client, s.name, s.ledger, newPayload(size)); code(err) == 10002 {
+					return nil
 				}
+				return err
+			})
+			return err
+		}
+		w.await(time.Now().Add(settleTime), "a message within the limit is stored", func() error { return publish(0) })
+		w.await(time.Now().Add(settleTime), "a message beyond the limit is refused", func() error {
+			if publish(roomBytes) == nil {
+				return errors.New("it is stored")
 			}
 			return nil
 		})
+		acc.maxBytes = accountBytes
+		w.changeAccount(acc)
+		w.startLoad()
 	}}
 }
 

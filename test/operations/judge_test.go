@@ -18,8 +18,8 @@ import (
 // settleTime is how long after the end of trouble the servers may differ from the model.
 const settleTime = 20 * time.Second
 
-// judge ends the trouble, waits until the servers agree with the model, and reads all that they have acknowledged.
-func (w *world) judge() {
+// settle ends the load and the trouble, and waits until the servers agree with the model.
+func (w *world) settle() {
 	w.stopLoad()
 	w.endTrouble()
 	for _, s := range w.streams {
@@ -30,6 +30,13 @@ func (w *world) judge() {
 	w.note("  settled")
 	for _, s := range w.streams {
 		s.fewest, s.exposed = s.replicas, false
+	}
+}
+
+// judge settles the servers, reads all that they have acknowledged, and starts the load again.
+func (w *world) judge() {
+	w.settle()
+	for _, s := range w.streams {
 		w.judgeContents(s)
 	}
 	for _, srv := range w.servers {
@@ -161,6 +168,9 @@ func (w *world) checkServer(srv *server, page *api.Jsz, infos map[*stream]*strea
 		if c := got.Config; c.Description != s.config.Description || c.AllowDirect != s.config.AllowDirect || int(c.Replicas) != s.replicas {
 			return fmt.Errorf("its replica of %v has outdated settings: %q, allow_direct %t, R%d", s, c.Description, c.AllowDirect, c.Replicas)
 		}
+		if err := w.checkDirect(srv, s); err != nil {
+			return err
+		}
 		bytes += want.Bytes
 		delete(has, s.name)
 	}
@@ -169,6 +179,19 @@ func (w *world) checkServer(srv *server, page *api.Jsz, infos map[*stream]*strea
 	}
 	if used := uint64(page.Memory + page.Storage); used != bytes {
 		return fmt.Errorf("its usage is %d bytes, its replicas have %d", used, bytes)
+	}
+	return nil
+}
+
+// checkDirect expects a response to a direct get exactly if the stream allows them.
+func (w *world) checkDirect(srv *server, s *stream) error {
+	c, err := w.connectTo(srv, s.account)
+	if err != nil {
+		return err
+	}
+	_, err = c.Conn().Request("$JS.API.DIRECT.GET."+s.name, []byte(`{"seq":1}`), time.Second)
+	if (err == nil) != s.config.AllowDirect {
+		return fmt.Errorf("%v has allow_direct %t, and the error of a direct get is %v", s, s.config.AllowDirect, err)
 	}
 	return nil
 }
@@ -207,11 +230,11 @@ func (w *world) readAccount(srv *server, acc *account) (map[int]jetstream.Tier, 
 		tiers[n] = info.Tiers[fmt.Sprint("R", n)]
 	}
 	for _, tier := range tiers {
-		if got := max(tier.Limits.MaxStreams, 0); got != acc.maxStreams {
+		if got := max(tier.Limits.MaxStreams, 0); got != acc.maxStreams || got > 0 && tier.Limits.MaxStore != acc.maxBytes {
 			if w.setup.accounts == cacheResolver || w.setup.accounts == urlResolver {
 				w.pushTo(srv, acc) // these do not ask for a push that they have missed
 			}
-			return nil, fmt.Errorf("%s has max_streams %d on %s, want %d", acc.name, got, srv.name, acc.maxStreams)
+			return nil, fmt.Errorf("%s has outdated limits on %s: %+v", acc.name, srv.name, tier.Limits)
 		}
 	}
 	return tiers, nil

@@ -111,8 +111,10 @@ func (w *world) draw(rounds int, do func(step)) {
 			if i == troubleAt {
 				do(w.drawTrouble())
 			}
+			if w.operations++; w.trouble != nil || time.Since(w.disturbed) < time.Second {
+				w.troubled++
+			}
 			do(w.drawOperation())
-			w.operations++
 		}
 		do(step{fmt.Sprint("judge round ", round+1), w.judge})
 	}
@@ -127,7 +129,7 @@ func (w *world) drawOperation() step {
 		{6, w.drawCreate}, {2, w.drawMirror}, {3, w.drawUpdate}, {6, w.drawScale}, {4, w.drawMove}, {2, w.drawEvacuate},
 		{2, w.drawStepDown}, {2, w.drawPurge}, {3, w.drawDelete}, {4, w.drawRestore},
 		{6, w.drawWrite}, {1, w.drawErase}, {2, w.drawConsumer}, {4, w.drawConsume},
-		{2, w.drawAddAccount}, {2, w.drawChangeAccount}, {2, w.drawDeleteAccount}, {1, w.drawExceedLimit},
+		{2, w.drawAddAccount}, {2, w.drawChangeAccount}, {2, w.drawDeleteAccount}, {1, w.drawExceedLimit}, {2, w.drawProbeLimit},
 		{1, w.drawReload}, {2, w.drawRestart}, {1, w.drawRename}, {1, w.drawRestartAll},
 	}
 	var urn []func() step

@@ -27,6 +27,11 @@ func (w *world) publish(ctx context.Context, c *client, stream string, l *ledger
 	return nil
 }
 
+// newPayload returns a payload that begins with 16 random bytes, and has so many more.
+func newPayload(size int) string {
+	return fmt.Sprintf("%016x", rand.Uint64()) + strings.Repeat(".", size)
+}
+
 func (w *world) drawWrite() step {
 	s, n, size := w.pickStream(func(s *stream) bool { return s.kind != mirror }), 1+w.rng.IntN(12), pick(w.rng, 50, 1000, 40_000)
 	if s == nil {
@@ -35,10 +40,10 @@ func (w *world) drawWrite() step {
 	return w.stepOn(s, fmt.Sprintf("write %d of %d bytes to", n, size), func() { w.write(s, n, size) })
 }
 
-// write adds n messages, values or objects. Some of the last two are deletions.
+// write adds n messages, values or objects. Some of the values are deletions.
 func (w *world) write(s *stream, n, size int) {
 	for i := range n {
-		data := fmt.Sprintf("%016x", rand.Uint64()) + strings.Repeat(".", size)
+		data := newPayload(size)
 		switch {
 		case s.kind == plain:
 			w.call(s.account, s, "publish to "+s.name, func(a attempt) error { return w.publish(a.ctx, a.client, s.name, s.ledger, data) })

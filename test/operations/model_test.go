@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// accountBytes limits the storage of an account or tier that has limits. No run stores as much.
+// accountBytes is the usual limit of storage. No run stores as much.
 const accountBytes = 256 << 20
 
 // maxStreams bounds the streams of a run, and so the cost of judging it.
@@ -20,6 +20,7 @@ type account struct {
 	name       string
 	domain     *domain
 	maxStreams int   // of the account or of each tier; 0 for no limits at all
+	maxBytes   int64 // of each kind of storage, if it has limits
 	tiers      []int // the numbers of replicas that it may use; nil without tiers
 
 	id          string // its name, or in operator mode its public key

@@ -180,7 +180,7 @@ func (w *world) accountsConfig(d *domain) string {
 	for _, acc := range w.accountsOf(d) {
 		limits := "enabled"
 		if acc.maxStreams > 0 {
-			limits = fmt.Sprintf("{max_file: %d, max_mem: %[1]d, max_streams: %d}", accountBytes, acc.maxStreams)
+			limits = fmt.Sprintf("{max_file: %d, max_mem: %[1]d, max_streams: %d}", acc.maxBytes, acc.maxStreams)
 		}
 		text += fmt.Sprintf(" %s { jetstream: %s, users: [{user: %[1]s, password: secret}] }\n", acc.name, limits)
 	}

@@ -238,7 +238,7 @@ type backup struct {
 
 // drawRestore backs a stream up, deletes it and restores it. The ledger holds as before.
 func (w *world) drawRestore() step {
-	s := w.pickStream(func(s *stream) bool { return !s.memory && w.isNoOrigin(s) })
+	s := w.pickStream(w.isNoOrigin)
 	if s == nil {
 		return step{}
 	}

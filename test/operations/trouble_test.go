@@ -142,7 +142,7 @@ func (w *world) forgetHolders(srv *server) {
 // lose destroys a server with its disk, after moving the streams that only it has. An empty server takes its
 // place under the given name. Streams that had one of two replicas there take the documented way out.
 func (w *world) lose(srv *server, remove bool, name string) {
-	w.judge()
+	w.settle()
 	for _, s := range w.streams {
 		if s.replicas == 1 && s.mayBeOn(srv) {
 			w.evacuate(s, srv.name)

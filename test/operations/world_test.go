@@ -35,6 +35,7 @@ type world struct {
 	begin      time.Time
 	history    []string
 	operations int
+	troubled   int // operations that began while a server was away, or within a second of its return
 
 	// mu guards what the load shares with the operator: streams, their ledgers, and the servers' clients.
 	mu      sync.Mutex
@@ -144,7 +145,7 @@ func (w *world) finish(command string) {
 			w.t.Errorf("verdict: %s has panicked: %s", srv.name, text)
 		}
 	}
-	w.t.Logf("%d operations on %v", w.operations, w.setup)
+	w.t.Logf("%d operations on %v; %d with trouble", w.operations, w.setup, w.troubled)
 	if !w.t.Failed() {
 		os.RemoveAll(w.dir)
 		return
