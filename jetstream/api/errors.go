@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -21,11 +22,18 @@ func (e *Error) Error() string { return fmt.Sprintf("%s (%d)", e.Description, e.
 // them, quoted, which would make an answer much larger than the request.
 const maxErrorText = 1024
 
-// With puts values in the places of the description, in their order.
+// ErrLeaderLost is the cause of a failure on a server that no longer leads the stream.
+var ErrLeaderLost = errors.New("the stream has another leader")
+
+// With puts values in the places of the description, in their order. If one of them is ErrLeaderLost it returns
+// ErrClusterNotAvail instead, which tells clients that the request is valid and can be repeated.
 func (e *Error) With(args ...any) *Error {
 	var b strings.Builder
 	rest := e.Description
 	for _, a := range args {
+		if cause, ok := a.(error); ok && errors.Is(cause, ErrLeaderLost) {
+			return ErrClusterNotAvail
+		}
 		before, after, ok := strings.Cut(rest, "{")
 		if !ok {
 			break

@@ -117,3 +117,12 @@ func TestErrorForms(t *testing.T) {
 		t.Error("errors are the same by err_code")
 	}
 }
+
+// A change of leader is no failure of the request, whichever request meets it.
+func TestLostLeaderIsTemporary(t *testing.T) {
+	for _, e := range []*Error{ErrStreamUpdate, ErrConsumerCreate, ErrStreamGeneralError, ErrStreamSnapshot} {
+		if got := e.With(errors.Join(ErrLeaderLost)); got != ErrClusterNotAvail {
+			t.Errorf("%d: %v", e.ErrCode, got)
+		}
+	}
+}

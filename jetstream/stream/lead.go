@@ -63,7 +63,7 @@ type leading struct {
 }
 
 // ErrNotLeader is the error of a turn that was not agreed on, because another server leads.
-var ErrNotLeader = errors.New("the stream has another leader")
+var ErrNotLeader = api.ErrLeaderLost
 
 // isLeading reports whether this copy leads the stream. An unreplicated stream always does.
 func (s *Stream) isLeading() bool { return s.consumers != nil }
