@@ -27,6 +27,7 @@ type Service struct {
 	dir     *resolver.Dir // nil where tokens are not kept in files
 	every   time.Duration // between comparisons with other servers; 0 for none
 	forgets bool          // pushes are refused
+	gateway string
 
 	inbox   string // prefix of reply subjects of this server's own requests
 	jobs    *queue.Queue[func(p *core.Publisher)]
@@ -50,6 +51,8 @@ type ServiceConfig struct {
 	// Forgets is set if a pushed token would be lost at the next start, which would let
 	// revoked users in again. Pushes are refused then.
 	Forgets bool
+	// Gateway is the name of this server's cluster if it has gateways, else empty.
+	Gateway string
 }
 
 // maxJobs bounds the requests that wait. Those beyond have no answer.
@@ -58,7 +61,7 @@ const maxJobs = 4096
 // NewService makes a service.
 func NewService(c ServiceConfig) *Service {
 	return &Service{
-		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, every: c.Every, forgets: c.Forgets,
+		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, every: c.Every, forgets: c.Forgets, gateway: c.Gateway,
 		inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
 		jobs:  queue.New[func(p *core.Publisher)](maxJobs), stop: make(chan struct{}), done: make(chan struct{}),
 		waiting: make(map[string]chan string),
@@ -113,8 +116,17 @@ func (s *Service) startDir() error {
 	if !s.dir.Full() {
 		return nil
 	}
+	if s.gateway != "" {
+		if err := s.subscribe(packClusters, "responder-"+s.gateway, s.sendAllTokens); err != nil {
+			return err
+		}
+	}
 	return s.subscribe("$SYS.REQ.CLAIMS.PACK", "responder", s.sendAllTokens)
 }
+
+// packClusters is CLAIMS.PACK with a queue group for each cluster. A single group is always served in the
+// requester's cluster, so a cluster that has missed a push would never get the token.
+const packClusters = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
 func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher, r *claimsRequest)) error {
 	sub, err := s.account.Handle(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -200,6 +212,9 @@ func (s *Service) loop() {
 func (s *Service) compareTokens(p *core.Publisher) {
 	hash := s.dir.Hash()
 	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
+	if s.gateway != "" {
+		p.PublishInternalFor(core.IntentServer, s.account, []byte(packClusters), []byte(s.inbox+"pack"), nil, hash[:])
+	}
 }
 
 // handleReply takes answers to this server's own requests.
