@@ -19,8 +19,9 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// Without variables the test runs usualSeeds for usualRounds each. Other seeds get longRounds.
-var usualSeeds = []uint64{1, 2}
+// Without variables the test runs usualSeeds for usualRounds each: one with configured accounts, and one with
+// a full resolver, tiers, encryption, TLS and two clusters. Other seeds get longRounds.
+var usualSeeds = []uint64{2657, 4592}
 
 const (
 	usualRounds = 3

@@ -1,0 +1,180 @@
+package planted_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fault is one that midge has had, and a seed with which the first round of test/operations finds it.
+type fault struct {
+	what  string // in words, as docs/replication.md has it
+	edits []edit // take its fix back
+	seed  int
+	draws string // a regular expression for the steps of the seed that matter
+	says  string // a regular expression for the verdict
+}
+
+// edit replaces code that occurs once in a file.
+type edit struct{ file, old, new string }
+
+var faults = []fault{
+	{
+		what: "a server in operator mode opens its replicas before its resolver",
+		edits: []edit{
+			{"server/server.go", "if err := s.startOperators(); err != nil { // before streams", "if err := error(nil); err != nil { //"},
+			{"server/server.go", "s.useStoredAccounts()", "if err := s.startOperators(); err != nil { return err }; s.useStoredAccounts()"},
+			{"internal/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
+		},
+		seed: 31928, draws: `full resolver(.|\n)*R3 file(.|\n)*restart east`, says: `nil pointer dereference`,
+	},
+	{
+		what:  "a new stream waits for a server that is away",
+		edits: []edit{{"jetstream/quorum/change.go", "if absent {", "if absent { return }; if false {"}},
+		seed:  32709, draws: `is away.*\n.*create stream.*R3`, says: `create S\d+ (fails|is refused)`,
+	},
+	{
+		what:  "a stream cannot grow to three replicas while a server is away",
+		edits: []edit{{"jetstream/cluster/placer.go", "if refused == nil {\n\t\treturn chosen, nil", "if true {\n\t\treturn chosen, refused"}},
+		seed:  8697, draws: `is away.*\n.*scale from R1.*R3`, says: `STREAM.UPDATE.* fails .*10005`,
+	},
+	{
+		what: "a server that lacks an account does not try again to open its replicas",
+		edits: []edit{
+			{"jetstream/reconcile/next.go", `return Step{LoadAccount, "its account is unknown or has no JetStream"}`, "return Step{}"},
+			{"jetstream/reconcile.go", "sh.reconciler.Add(meta.Key{Account: account, Stream: name})", ""},
+		},
+		seed: 1827, draws: `configured accounts(.|\n)*add account`, says: `create S\d+ (fails|is refused)`,
+	},
+	{
+		what:  "purging a deleted account leaves its files",
+		edits: []edit{{"jetstream/reconcile.go", "if files := p.findDeleted(k, want); files != nil {", "if files := p.findDeleted(k, want); false {"}},
+		seed:  1113, draws: `delete account.*purged first false`, says: `files are left`,
+	},
+	{
+		what:  "a removed server that still runs joins again",
+		edits: []edit{{"jetstream/cluster/membership.go", "Disk: record.Disk, Removed: true", "Disk: record.Disk, Removed: false"}},
+		seed:  130, draws: `is removed while it runs`, says: `stays out`,
+	},
+	{
+		what:  "a renamed server does not take the place of its former name",
+		edits: []edit{{"jetstream/cluster/rename.go", "r.Disk == now.Disk && r.RenamedTo != server {", "false {"}},
+		seed:  4339, draws: `rename east`, says: `not settled`,
+	},
+	{
+		what:  "the usage of a removed server counts for ever",
+		edits: []edit{{"jetstream/peers/use.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"}},
+		seed:  18901, draws: `is lost, removed(.|\n)*probe the limit`, says: `within the limit is stored`,
+	},
+	{
+		what:  "a leaf cluster counts the servers of its hub",
+		edits: []edit{{"server/streamservers.go", "case p.Domain != opts.JetStreamDomain && !configured:", "case false:"}},
+		seed:  139, draws: `leaf cluster 2`, says: `leaf\d is not healthy`,
+	},
+	{
+		what:  "a stream that has lost one of two replicas cannot be shrunk",
+		edits: []edit{{"jetstream/copies_api.go", "&& r.shrinksToSurvivor(m, l):", "&& false:"}},
+		seed:  11645, draws: `R2 file.*upper(.|\n)*east[23] is lost`, says: `STREAM.UPDATE.* fails .*10008`,
+	},
+	{
+		what:  "followers keep the old allow_direct",
+		edits: []edit{{"jetstream/stream/copy.go", "c.current = true; !s.isLeading() && !s.Config().AllowDirect {", "c.current = true; false {"}},
+		seed:  20332, draws: `update stream.*R3.*\n.*update stream`, says: `allow_direct false`,
+	},
+	{
+		what:  "a restore is checked in the tier of one replica",
+		edits: []edit{{"jetstream/api_restore.go", "if r.engine.shared.Load() == nil {", "if true {"}},
+		seed:  3712, draws: `tiers \[3\](.|\n)*back up`, says: `restore S\d+ is refused.*10120`,
+	},
+}
+
+// The table still fits the code and the documentation.
+func TestFaultsFitTheCode(t *testing.T) {
+	page := read(t, filepath.Join(root, "docs", "replication.md"))
+	for _, f := range faults {
+		for _, e := range f.edits {
+			if n := strings.Count(read(t, filepath.Join(root, e.file)), e.old); n != 1 {
+				t.Errorf("seed %d: %s has %q %d times, want once", f.seed, e.file, e.old, n)
+			}
+		}
+		if row := fmt.Sprintf("| %s | %d |", f.what, f.seed); !strings.Contains(page, row) {
+			t.Errorf("docs/replication.md lacks the row\n%s", row)
+		}
+	}
+}
+
+// Each seed passes as the code is, and fails with its fault in the way that the table says.
+func TestOperatorFindsFaults(t *testing.T) {
+	if os.Getenv("MIDGE_PLANTED") == "" {
+		t.Skip("builds the server anew for each fault: make planted")
+	}
+	test := build(t, "test", "-c", "-vet=off", "./test/operations")
+	sound := build(t, "build", "-ldflags=-s -w", "./cmd/midge")
+	for _, f := range faults {
+		t.Run(fmt.Sprint(f.seed, " ", f.what), func(t *testing.T) {
+			t.Parallel() // most of a run is waiting
+			if plan, _ := f.play(t, test, "MIDGE_PLAN=1"); !regexp.MustCompile(f.draws).MatchString(plan) {
+				t.Fatalf("the seed no longer draws %q; MIDGE_PLAN helps to find another:\n%s", f.draws, plan)
+			}
+			if out, err := f.play(t, test, "MIDGE_TEST_BIN="+sound); err != nil {
+				t.Fatalf("the seed does not pass without the fault: %v\n%s", err, shorten(out))
+			}
+			out, err := f.play(t, test, "MIDGE_TEST_BIN="+build(t, "build", "-ldflags=-s -w", "-overlay", f.writeOverlay(t), "./cmd/midge"))
+			line := regexp.MustCompile(`.*(` + f.says + `).*`).FindString(out)
+			if err == nil || line == "" {
+				t.Fatalf("the seed does not fail with %q:\n%s", f.says, shorten(out))
+			}
+			t.Logf("%.250s", strings.TrimSpace(line))
+		})
+	}
+}
+
+// build runs a go command that makes a program, and returns its path.
+func build(t *testing.T, command string, args ...string) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "program")
+	cmd := exec.Command("go", append([]string{command, "-o", program}, args...)...)
+	cmd.Dir = root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("go %s: %v\n%s", command, err, out)
+	}
+	return program
+}
+
+// play runs the first round of the fault's seed with one more variable, and returns the output.
+func (f *fault) play(t *testing.T, test, variable string) (string, error) {
+	cmd := exec.Command(test, "-test.v", "-test.timeout=5m", "-test.run=^TestOperator$")
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MIDGE_") })
+	cmd.Env = append(cmd.Env, fmt.Sprint("MIDGE_SEED=", f.seed), "MIDGE_ROUNDS=1", "TMPDIR="+t.TempDir(), variable)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// writeOverlay writes copies of the files with the fault, and returns the overlay that puts them in place.
+func (f *fault) writeOverlay(t *testing.T) string {
+	t.Helper()
+	dir, replace := t.TempDir(), map[string]string{}
+	write := func(name, text string) string {
+		name = filepath.Join(dir, name)
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return name
+	}
+	for i, e := range f.edits {
+		file, err := filepath.Abs(filepath.Join(root, e.file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		replace[file] = write(fmt.Sprint(i, ".go"), strings.Replace(read(t, cmp.Or(replace[file], file)), e.old, e.new, 1))
+	}
+	list, _ := json.Marshal(map[string]any{"Replace": replace}) // strings always have a JSON form
+	return write("overlay.json", string(list))
+}
