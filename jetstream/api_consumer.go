@@ -36,7 +36,7 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 		}
 	}
 	var made *consumer.Consumer
-	failed := s.RunThen(func() {
+	failed := s.LeadThen(func() {
 		had := s.Consumer(q.Name)
 		a.ConsumerInfo, err = r.tenant.createConsumer(s, q)
 		if made = s.Consumer(q.Name); made == had {

@@ -49,6 +49,9 @@ func (t *tenant) addCopies(s *stream.Stream, c *api.StreamConfig, servers []stri
 	}
 	entry := &meta.Stream{ID: identity(s), Members: servers, Created: s.Created, Holder: t.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.Messages.(*file.Store).Identity()}
 	if err := sh.list.Enlist(t.name, entry, c, false); err != nil {
+		if lost := errors.Join(s.Messages.Close(), t.discardStream(s)); lost != nil { // it would be served after a restart
+			t.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", t.name, s.Name, lost)
+		}
 		return err
 	}
 	if err := t.beginGroup(s, entry); err != nil {
@@ -217,14 +220,12 @@ func (t *tenant) shrinkToOne(m *member.Member, l *meta.Listing) error {
 	err := errors.Join(s.SaveGroup(""), t.closeStream(s))
 	if err == nil { // all of it is on disk
 		_ = m.Leave(true)
-		err = t.recoverStream(s.Dir)
+		err = t.reopenStream(s.Dir)
 	}
 	if err != nil {
 		t.takeOffline(s.Name, err)
-		return err
 	}
-	t.stream(s.Name).CopyOrigins()
-	return nil
+	return err
 }
 
 // openCopy creates a new copy of a stream, for its group to add or, if belongs is set, to replace
@@ -325,7 +326,7 @@ const reopenInterval = 10 * time.Second
 // reopenCopy closes and reopens a copy, which then gets what it lacks from the others. change is held.
 func (t *tenant) reopenCopy(s *stream.Stream) {
 	_ = t.closeStream(s) // a failed copy does not close cleanly
-	t.reopenLater(s, t.recoverStream(s.Dir))
+	t.reopenLater(s, t.reopenStream(s.Dir))
 }
 
 // reopenLater takes a copy offline that could not be opened, and tries again after reopenInterval.
@@ -341,7 +342,7 @@ func (t *tenant) reopenLater(s *stream.Stream, why error) {
 		if t.offlineReason(s.Name) == "" || t.engine.tenant(t.name) != t || !t.engine.isStarted() {
 			return // it was set aside, or has ended
 		}
-		err := t.recoverStream(s.Dir)
+		err := t.reopenStream(s.Dir)
 		if err == nil {
 			t.endOffline(s.Name)
 		}

@@ -25,15 +25,12 @@ func (t *tenant) reopenHalted(s *stream.Stream) {
 			t.engine.log.Errorf("JetStream stream '%s > %s' was in memory, and is gone after an internal error", t.name, s.Name)
 			return
 		}
-		switch err := t.recoverStream(s.Dir); {
+		switch err := t.reopenStream(s.Dir); {
 		case errors.Is(err, stream.ErrStreamGone): // it has halted again
 		case err != nil:
 			t.takeOffline(s.Name, err)
 		default:
 			t.engine.log.Noticef("JetStream stream '%s > %s' is served again after an internal error", t.name, s.Name)
-			if next := t.stream(s.Name); next != nil && t.member(next) == nil {
-				next.CopyOrigins()
-			}
 		}
 	})
 }

@@ -218,7 +218,7 @@ func (t *tenant) take(action reconcile.Action, k meta.Key, want *meta.Listing) e
 
 // recoverOffline tries again to open a stream that is offline. change is held.
 func (t *tenant) recoverOffline(name string) {
-	if err := t.recoverStream(path.Join(t.folder(), name)); err != nil {
+	if err := t.reopenStream(path.Join(t.folder(), name)); err != nil {
 		t.takeOffline(name, err)
 	} else {
 		t.endOffline(name)

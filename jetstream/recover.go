@@ -89,6 +89,19 @@ func (t *tenant) recoverFolder(dir string) error {
 	return t.recoverStream(dir)
 }
 
+// reopenStream is recoverStream on a server that already serves: the stream's mirror or sources go on at once.
+func (t *tenant) reopenStream(dir string) error {
+	if err := t.recoverStream(dir); err != nil {
+		return err
+	}
+	for _, s := range t.listUnsorted() {
+		if s.Dir == dir && t.member(s) == nil { // else whoever leads it copies
+			s.CopyOrigins()
+		}
+	}
+	return nil
+}
+
 func (t *tenant) recoverStream(dir string) error {
 	e, name := t.engine, path.Base(dir)
 	meta, damaged, err := layout.ReadStream(e.opts.FS, dir)

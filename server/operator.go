@@ -162,7 +162,7 @@ func (s *Server) startOperators() error {
 	if s.system != nil {
 		o.service = operator.NewService(operator.ServiceConfig{
 			Broker: s.broker, Account: s.system.Account(), Manager: o.manager, Dir: dir, Every: opts.Resolver.Interval,
-			Forgets: opts.Resolver.Type == "memory",
+			Forgets: opts.Resolver.Type == "memory", Gateway: opts.Gateway.Name,
 		})
 		if dir != nil {
 			source.Remote = o.service.RequestToken

@@ -68,6 +68,25 @@ var ErrNotLeader = api.ErrLeaderLost
 // isLeading reports whether this copy leads the stream. An unreplicated stream always does.
 func (s *Stream) isLeading() bool { return s.consumers != nil }
 
+// LeadThen is RunThen for an fn that needs the leader's state. On a follower it calls neither function and
+// returns ErrNotLeader: the leader may change while the call waits in the inbox.
+func (s *Stream) LeadThen(fn, then func()) error {
+	led := false
+	err := s.RunThen(func() {
+		if led = s.isLeading(); led {
+			fn()
+		}
+	}, func() {
+		if led {
+			then()
+		}
+	})
+	if err == nil && !led {
+		return ErrNotLeader
+	}
+	return err
+}
+
 // lead initializes the leader's state from the store. RecoverConsumers, Serve, Resume and
 // CopyOrigins complete it.
 func (s *Stream) lead() {

@@ -196,13 +196,14 @@ func (w *world) checkDirect(srv *server, s *stream) error {
 	return nil
 }
 
-// checkFiles expects a directory only for the accounts and replicas that a server has.
+// checkFiles expects a directory only for the replicas that a server has. One that was set aside may stay as long
+// as its stream exists.
 func (w *world) checkFiles(srv *server) error {
 	root := filepath.Join(srv.storeDir(), "jetstream")
 	for _, path := range must[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
 		id, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		name, _, aside := strings.Cut(name, ".aside-")
-		if !aside && !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && s.mayBeOn(srv) }) {
+		if !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && (aside || s.mayBeOn(srv)) }) {
 			return fmt.Errorf("files are left in %s", strings.TrimPrefix(path, root))
 		}
 	}

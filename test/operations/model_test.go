@@ -26,6 +26,7 @@ type account struct {
 	id          string // its name, or in operator mode its public key
 	key         nkeys.KeyPair
 	token       string
+	used        bool   // a stream was created in it
 	credentials string // the file of its user
 }
 

@@ -3,7 +3,11 @@ package operations_test
 import (
 	"context"
 	"errors"
+	"os"
+	"regexp"
 	"slices"
+	"strings"
+	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -22,6 +26,12 @@ type refusal struct {
 // errChanging is what the operator makes of cluster.desired in stream info.
 var errChanging = errors.New("the stream's replicas are still changing")
 
+// These are valid only for the first stream of an account, and for a repeated restore.
+var (
+	errNewAccount = errors.New("a server does not know the account yet")
+	errRestoring  = errors.New("an earlier attempt still has the name")
+)
+
 var refusals = []refusal{
 	{name: "timeout", errs: []error{context.DeadlineExceeded, nats.ErrTimeout, jetstream.ErrAsyncPublishTimeout}},
 	{name: "no responders", errs: []error{nats.ErrNoResponders, jetstream.ErrNoStreamResponse}},
@@ -34,6 +44,8 @@ var refusals = []refusal{
 	{name: "10124", code: 10124, changing: true},
 	{name: "10226", code: 10226, changing: true, errs: []error{errChanging}},
 	{name: "10202", code: 10202},
+	{name: "10039", errs: []error{errNewAccount}},
+	{name: "10130", errs: []error{errRestoring}},
 }
 
 // findRefusal returns nil for an error that no valid request may get.
@@ -44,4 +56,20 @@ func findRefusal(err error) *refusal {
 		}
 	}
 	return nil
+}
+
+// The test accepts exactly the refusals that the docs name.
+func TestRefusalsAreDocumented(t *testing.T) {
+	_, section, _ := strings.Cut(string(must[[]byte](t)(os.ReadFile("../../docs/replication.md"))), "\n## Temporary refusals\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var documented, accepted []string
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(section, -1) {
+		documented = append(documented, row[1])
+	}
+	for _, r := range refusals {
+		accepted = append(accepted, r.name)
+	}
+	if !slices.Equal(documented, accepted) {
+		t.Errorf("the docs name %q, the test accepts %q", documented, accepted)
+	}
 }

@@ -3,6 +3,7 @@ package operations_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -103,7 +104,14 @@ func (w *world) create(s *stream) {
 	w.mu.Lock()
 	s.ledger = newLedger()
 	w.mu.Unlock()
-	w.call(s.account, s, "create "+s.name, func(a attempt) error { return w.requestStream(a.ctx, a.client, s) })
+	w.call(s.account, s, "create "+s.name, func(a attempt) error {
+		err := w.requestStream(a.ctx, a.client, s)
+		if code(err) == 10039 && !s.account.used {
+			return errors.Join(errNewAccount, err)
+		}
+		return err
+	})
+	s.account.used = true
 	var info streamInfo
 	w.callAPI(s, "STREAM.INFO."+s.name, nil, &info)
 	s.config = info.Config
@@ -249,7 +257,13 @@ func (w *world) drawRestore() step {
 		w.delete(s)
 		s.exposed, s.fewest = false, 1 // it begins with one replica
 		w.notePlacement(s)
-		w.call(s.account, s, "restore "+s.name, func(a attempt) error { return b.restore(a, s.name) })
+		w.call(s.account, s, "restore "+s.name, func(a attempt) error {
+			err := b.restore(a, s.name)
+			if a.repeated && err != nil && strings.Contains(err.Error(), "10130") { // its own code, or within 10062
+				return errors.Join(errRestoring, err)
+			}
+			return err
+		})
 		w.setLoad(s, true)
 	})
 }

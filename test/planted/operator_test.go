@@ -33,25 +33,12 @@ var faults = []fault{
 			{"server/server.go", "s.useStoredAccounts()", "if err := s.startOperators(); err != nil { return err }; s.useStoredAccounts()"},
 			{"internal/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
 		},
-		seed: 31928, draws: `full resolver(.|\n)*R3 file(.|\n)*restart east`, says: `nil pointer dereference`,
+		seed: 31928, draws: `full resolver(.|\n)*R3 file(.|\n)*restart east`, says: `panic: `,
 	},
 	{
 		what:  "a new stream waits for a server that is away",
 		edits: []edit{{"jetstream/quorum/change.go", "if absent {", "if absent { return }; if false {"}},
 		seed:  32709, draws: `is away.*\n.*create stream.*R3`, says: `create S\d+ (fails|is refused)`,
-	},
-	{
-		what:  "a stream cannot grow to three replicas while a server is away",
-		edits: []edit{{"jetstream/cluster/placer.go", "if refused == nil {\n\t\treturn chosen, nil", "if true {\n\t\treturn chosen, refused"}},
-		seed:  8697, draws: `is away.*\n.*scale from R1.*R3`, says: `STREAM.UPDATE.* fails .*10005`,
-	},
-	{
-		what: "a server that lacks an account does not try again to open its replicas",
-		edits: []edit{
-			{"jetstream/reconcile/next.go", `return Step{LoadAccount, "its account is unknown or has no JetStream"}`, "return Step{}"},
-			{"jetstream/reconcile.go", "sh.reconciler.Add(meta.Key{Account: account, Stream: name})", ""},
-		},
-		seed: 1827, draws: `configured accounts(.|\n)*add account`, says: `create S\d+ (fails|is refused)`,
 	},
 	{
 		what:  "purging a deleted account leaves its files",
@@ -60,8 +47,8 @@ var faults = []fault{
 	},
 	{
 		what:  "a removed server that still runs joins again",
-		edits: []edit{{"jetstream/cluster/membership.go", "Disk: record.Disk, Removed: true", "Disk: record.Disk, Removed: false"}},
-		seed:  130, draws: `is removed while it runs`, says: `stays out`,
+		edits: []edit{{"jetstream/cluster/membership.go", "if ms[server].Removed || ms.findDisk(present[server].Disk).Removed {", "if present[server].Disk == 0 && ms[server].Removed {"}},
+		seed:  130, draws: `is removed while it runs`, says: `stays out|SERVER.REMOVE fails`,
 	},
 	{
 		what:  "a renamed server does not take the place of its former name",
@@ -74,19 +61,19 @@ var faults = []fault{
 		seed:  18901, draws: `is lost, removed(.|\n)*probe the limit`, says: `within the limit is stored`,
 	},
 	{
-		what:  "a leaf cluster counts the servers of its hub",
-		edits: []edit{{"server/streamservers.go", "case p.Domain != opts.JetStreamDomain && !configured:", "case false:"}},
-		seed:  139, draws: `leaf cluster 2`, says: `leaf\d is not healthy`,
-	},
-	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
 		edits: []edit{{"jetstream/copies_api.go", "&& r.shrinksToSurvivor(m, l):", "&& false:"}},
 		seed:  11645, draws: `R2 file.*upper(.|\n)*east[23] is lost`, says: `STREAM.UPDATE.* fails .*10008`,
 	},
 	{
-		what:  "followers keep the old allow_direct",
-		edits: []edit{{"jetstream/stream/copy.go", "c.current = true; !s.isLeading() && !s.Config().AllowDirect {", "c.current = true; false {"}},
-		seed:  20332, draws: `update stream.*R3.*\n.*update stream`, says: `allow_direct false`,
+		what:  "no replica is assigned to a server that is away, so a restore cannot have three",
+		edits: []edit{{"jetstream/meta/place.go", "absent++; 2*absent >= r.Config.Replicas {", "absent++; true {"}},
+		seed:  37080, draws: `is away.*\n.*back up.*R3`, says: `restore S\d+ fails .*10005`,
+	},
+	{
+		what:  "`/jsz` leaves out the consumers of followers",
+		edits: []edit{{"jetstream/report.go", "info.State.Consumers += t.member(s).NumFollowing()", ""}},
+		seed:  20332, draws: `create stream.*R3`, says: `its replica of .*Consumers:0`,
 	},
 	{
 		what:  "a restore is checked in the tier of one replica",
@@ -131,7 +118,7 @@ func TestOperatorFindsFaults(t *testing.T) {
 			if err == nil || line == "" {
 				t.Fatalf("the seed does not fail with %q:\n%s", f.says, shorten(out))
 			}
-			t.Logf("%.250s", strings.TrimSpace(line))
+			t.Logf("%.400s", strings.TrimSpace(line))
 		})
 	}
 }

@@ -1,0 +1,34 @@
+package operator_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// A cluster that has missed a push gets the token from another cluster, although its own servers agree. [A-23]
+func TestTokensCrossGateways(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	port := harness.FreePort(t)
+	west := func(dir, routes string) harness.Server {
+		return harness.StartEmbedded(t, r.config(t, full(dir))+fmt.Sprintf(`
+			cluster { name: WEST, listen: "127.0.0.1:-1", routes: [%s] }
+			gateway { name: WEST, listen: "127.0.0.1:-1", gateways: [{name: EAST, url: "nats://127.0.0.1:%d"}] }`, routes, port))
+	}
+	dir := t.TempDir()
+	first := west(dir, "")
+	second := west(t.TempDir(), `"nats://`+first.ClusterAddr()+`"`)
+	asSystem, _ := user(t, r.system, nil)
+	harness.Reaches(t, harness.Connect(t, first, asSystem), harness.Connect(t, second, asSystem), "route")
+
+	harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))+
+		fmt.Sprintf(`gateway { name: EAST, listen: "127.0.0.1:%d" }`, port))
+	harness.Until(t, "WEST has the token", func() bool {
+		_, err := os.Stat(filepath.Join(dir, r.app.public+".jwt"))
+		return err == nil
+	})
+}
