@@ -25,7 +25,7 @@ func (r *request) isOursAsCopy(l *meta.Listing) (bool, *api.Error) {
 	if m != nil && m.Leadership().Leader != "" || !sh.site.State().AnswersFor(sh.engine.opts.ServerName, l.Members) {
 		return false, nil
 	}
-	r.About = l.Settings.Name
+	r.About, r.HeldFor = l.Settings.Name, l.ID
 	since := time.Now()
 	if m != nil {
 		since = m.Leadership().Since

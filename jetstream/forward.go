@@ -32,6 +32,8 @@ type handover struct {
 	About string `json:"about,omitempty"`
 	// Again is set if the leader may have received the call already.
 	Again bool `json:"again,omitempty"`
+	// HeldFor is the ID of the stream for whose leader the call has waited, "" if it has not.
+	HeldFor string `json:"held_for,omitempty"`
 }
 
 // forward hands a call over to another server.

@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // Every server with streams receives every API call, and exactly one answers: the server that has
@@ -42,6 +43,9 @@ func (r *request) claim() (bool, *api.Error) {
 	sh := r.engine.shared.Load()
 	if sh == nil {
 		return true, nil
+	}
+	if r.isOutdated(sh) {
+		return false, nil
 	}
 	if r.watch && (r.isReadOnly() || api.IsRepeatable(r.call.typ)) {
 		sh.repeater.Watch(callqueue.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
@@ -119,15 +123,33 @@ func (sh *sharing) holdCall(r *request, since time.Time, find func() (server str
 				return
 			}
 		}
+		if r.wasAnswered() {
+			return
+		}
 		r.publish = sh.engine.broker.NewPublisher(core.KindJetStream)
 		if !known || leader == sh.engine.opts.ServerName {
 			r.handle()
-		} else if err := r.forward(leader, handover{About: r.About, Again: true}); err != nil {
+		} else if err := r.forward(leader, handover{About: r.About, Again: true, HeldFor: r.HeldFor}); err != nil {
 			sh.engine.log.Warnf("JetStream: %v", err)
 		}
 		r.publish.EndBatch()
 	})
 	return true
+}
+
+// wasAnswered reports whether a request of this server's own client has had its response from another server.
+func (r *request) wasAnswered() bool {
+	return r.direct && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
+}
+
+// isOutdated reports whether another stream has the name of the one that a held request is for. The leader
+// that this server did not know may have answered long ago, and a delete or purge must not hit the successor.
+func (r *request) isOutdated(sh *sharing) bool {
+	if r.HeldFor == "" || r.tenant == nil {
+		return false
+	}
+	s, l := r.tenant.stream(r.About), sh.streams.Live(r.tenant.name, r.About)
+	return s != nil && identity(s) != r.HeldFor || l != nil && l.ID != r.HeldFor
 }
 
 // isOursInstead reports whether this server answers in place of the server that has the stream. The
