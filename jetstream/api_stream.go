@@ -72,6 +72,9 @@ func (t *tenant) findOrAddStream(q *api.StreamRequest, servers []string) (s *str
 		if why := t.offlineReason(q.Name); why != "" {
 			return nil, false, api.ErrStreamOfflineReason.With(why)
 		}
+		if t.unconfirmed(q.Name) != nil {
+			return nil, false, api.ErrClusterNotAvail
+		}
 		if t.restoring[q.Name] {
 			return nil, false, api.ErrStreamNameExist
 		}
@@ -251,10 +254,13 @@ func (t *tenant) enlistNew(s *stream.Stream, c *api.StreamConfig, servers []stri
 		return nil
 	}
 	here := &meta.Listing{Stream: &meta.Stream{ID: identity(s), Members: []string{t.engine.opts.ServerName}, Created: s.Created}}
+	from := &meta.Origin{Members: here.Members, Placement: c.Placement}
 	if len(servers) <= 1 {
-		return t.enlistOn(s, here, c, here.Members, nil)
+		servers, from = here.Members, nil
 	}
-	return t.enlistOn(s, here, c, servers, &meta.Origin{Members: here.Members, Placement: c.Placement})
+	err := t.enlistOn(s, here, c, servers, from)
+	t.noteAbandoned(s, err)
+	return err
 }
 
 // updateStream answers STREAM.UPDATE. Like the reference, it checks last that the names in the

@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/peers"
 	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/reconcile"
+	"github.com/midge-nats/midge/jetstream/registrar"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
@@ -363,7 +364,7 @@ func (sh *sharing) maintainCopy(m *member.Member) {
 	}
 	// No event tells of a change in a group's members, so its leader looks each second.
 	who := m.Leadership()
-	if isDueToReopen(m) || who.Leads && (time.Since(who.Since) < 2*upkeepInterval || sh.reconciler.Status(k).State != reconcile.Agreed) {
+	if isDueToReopen(m) || m.LacksLeader(registrar.ElectionPatience) && sh.isPartnerRemoved(m) || who.Leads && (time.Since(who.Since) < 2*upkeepInterval || sh.reconciler.Status(k).State != reconcile.Agreed) {
 		sh.reconciler.Retry(k)
 	}
 }

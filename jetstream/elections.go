@@ -113,7 +113,7 @@ func (t *tenant) warnLost(m *member.Member, replicas []*api.Replica) {
 		}
 	}
 	way := "go on without them (midge js rescue " + name + " --account " + t.name + ")"
-	if l.Settings.Replicas <= 2 && m.Survives(l.Members) {
+	if l.Settings.Replicas <= 2 && m.LostPartner() != "" {
 		way = "go on with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
 	}
 	t.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and these of its servers are offline: %q: bring its servers back with their disks, or %s, or delete the stream", t.name, name, missing, way)

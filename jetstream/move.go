@@ -49,7 +49,7 @@ func (t *tenant) enlistMoved(s *stream.Stream, next *api.StreamConfig) *api.Erro
 // the other one. It needs no leader: m has all that was acknowledged.
 func (r *request) shrinksToSurvivor(m *member.Member, l *meta.Listing) bool {
 	var q api.StreamRequest
-	return r.decode(&q) == nil && q.Replicas <= 1 && l.Settings.Replicas <= 2 && m.Survives(l.Members)
+	return r.decode(&q) == nil && q.Replicas <= 1 && l.Settings.Replicas <= 2 && m.LostPartner() != ""
 }
 
 // enlistOn records in the list which servers should have a stream.

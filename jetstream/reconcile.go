@@ -110,6 +110,7 @@ func (p *pass) observe(k meta.Key, want *meta.Listing) *reconcile.Local {
 		}
 		return have
 	}
+	have.Unconfirmed, have.Withdrawn = t.unconfirmed(k.Stream) != nil, p.isAbandonedCreate(k, want)
 	have.Migrated = p.regroup.HasWaiting(k)
 	switch have.Offline = t.offlineReason(k.Stream); have.Offline {
 	case errTaken.Error():
@@ -131,6 +132,7 @@ func (p *pass) observe(k meta.Key, want *meta.Listing) *reconcile.Local {
 		Group: m.Group(), Members: m.Wanted(), Removed: m.Ended(), LeftOut: m.LeftOut(), Failed: isDueToReopen(m), Leads: m.Leadership().Leads,
 		Leaderless: m.LacksLeader(registrar.ElectionPatience),
 	}
+	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(m)
 	if have.Replica.Leads && want != nil && want.Settings != nil {
 		others := m.Copies()
 		have.Replica.Alone, have.Replica.Difference = m.AloneFor(others), p.describeDifference(k, want, others)
@@ -187,6 +189,13 @@ func (t *tenant) take(action reconcile.Action, k meta.Key, want *meta.Listing) e
 		return t.removeStream(s)
 	case reconcile.Drop:
 		return t.dropReplica(s)
+	case reconcile.Settle:
+		return t.settleUnconfirmed(k, want)
+	case reconcile.Unassign:
+		return t.engine.shared.Load().withdrawAbandoned(k, want)
+	case reconcile.GoOnAlone:
+		t.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one goes on", t.name, k.Stream)
+		return m.GoOnAlone()
 	case reconcile.Create:
 		return t.openCopy(want, false)
 	case reconcile.Recreate:
@@ -238,6 +247,12 @@ func (t *tenant) replaceReplica(s *stream.Stream, m *member.Member, want *meta.L
 		return nil
 	}
 	return t.openCopy(want, m.IsWrong())
+}
+
+// isPartnerRemoved reports whether a replica is one of two, and the other one's server is lost and removed.
+func (sh *sharing) isPartnerRemoved(m *member.Member) bool {
+	partner := m.LostPartner()
+	return partner != "" && sh.site.State().Memberships[partner].Removed
 }
 
 // isDueToReopen reports whether a replica has failed at least reopenInterval ago.

@@ -120,6 +120,9 @@ func (t *tenant) recoverStream(dir string) error {
 			return err
 		}
 	}
+	if t.holdUnconfirmed(s, meta) {
+		return nil
+	}
 	if l := t.listing(meta.Name); meta.Group != "" && (l == nil || l.Group != "" || l.Deletes(identity(s)) || !slices.Contains(l.Members, e.opts.ServerName)) || l != nil && l.Group != "" && l.ID == identity(s) {
 		return t.recoverMember(s, l)
 	}

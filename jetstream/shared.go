@@ -41,10 +41,13 @@ type sharing struct {
 	regroup    *regroup.Regrouper
 	orphans    orphanCache
 	handled    callqueue.Handled
-	heldReads  heldReads
-	repeater   *callqueue.Repeater
-	work       func(r *request)                      // answers a call; a field, since the calls use it
-	serve      func(p *core.Publisher, f *forwarded) // the same for one that is handed over
+
+	interrupted interruptedCreates
+
+	heldReads heldReads
+	repeater  *callqueue.Repeater
+	work      func(r *request)                      // answers a call; a field, since the calls use it
+	serve     func(p *core.Publisher, f *forwarded) // the same for one that is handed over
 
 	// lostMeta is set if the server has started without the meta group's files, and was no standby: the
 	// streams of a standby never replace others.

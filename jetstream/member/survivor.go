@@ -3,26 +3,23 @@ package member
 import (
 	"errors"
 	"slices"
-
-	"github.com/midge-nats/midge/jetstream/quorum"
 )
 
-// Survives reports whether this is one of two replicas, and the other one is lost. assigned are the
-// servers of the assignment: if one is not a member, this replica's view of the group is out of date.
-func (m *Member) Survives(assigned []string) (yes bool) {
+// LostPartner returns the server of the other replica if this is one of two and that one is lost, or else "".
+func (m *Member) LostPartner() (server string) {
 	_ = m.runOnGroups(func() error {
-		yes = m.group != nil && m.group.Survives() && !slices.ContainsFunc(assigned, func(server string) bool {
-			return !slices.ContainsFunc(m.group.Members(), func(x quorum.Member) bool { return x.Server == server })
-		})
+		if m.group != nil {
+			server = m.group.LostPartner()
+		}
 		return nil
 	})
-	return yes
+	return server
 }
 
-// GoOnAlone makes a replica that Survives the only member of its group.
+// GoOnAlone makes a replica that has a LostPartner the only member of its group.
 func (m *Member) GoOnAlone() error {
 	return m.runOnGroups(func() error {
-		if m.group == nil || !m.group.Survives() {
+		if m.group == nil || m.group.LostPartner() == "" {
 			return errors.New("the replica is not the survivor of two")
 		}
 		m.survived = !m.group.WasRescued()

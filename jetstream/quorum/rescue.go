@@ -64,11 +64,35 @@ func (h *Host) Rescue(name string) error {
 	return nil
 }
 
-// Survives reports whether the group has two members, both voters, and the other one is lost. A majority
-// of two is both, so this member has every committed entry, and a Rescue loses nothing.
-func (g *Group) Survives() bool {
-	list := g.members.list
-	return len(list) == 2 && list[0].Role == Voter && list[1].Role == Voter && g.doubt == nil && g.checkRescue() == nil
+// LostPartner returns the server of the other voter if the group has two and that one is lost, or else "".
+// A majority of two is both, so this member has every committed entry, and a Rescue loses nothing.
+func (g *Group) LostPartner() string {
+	voters := slices.DeleteFunc(slices.Clone(g.members.list), func(m Member) bool { return m.Role == Learner })
+	own := slices.IndexFunc(voters, func(m Member) bool { return m.ID == g.id })
+	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.doubt != nil || g.checkRescue() != nil || g.mayHaveMoreVoters() {
+		return ""
+	}
+	return voters[1-own].Server
+}
+
+// mayHaveMoreVoters reports whether the log adds a voter in an entry that is not applied. Others may know
+// that it is committed, and have gone on without this member.
+func (g *Group) mayHaveMoreVoters() bool {
+	addsVoter := func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode }
+	for next, last := g.applied+1, g.log.Last().Index; next <= last; {
+		entries, err := g.log.Entries(next, last, MaxEntryBytes)
+		if err != nil {
+			return true
+		}
+		for _, e := range entries {
+			var c pb.ConfChangeV2
+			if e.Kind == byte(pb.EntryConfChangeV2) && (proto.Unmarshal(e.Data, &c) != nil || slices.ContainsFunc(c.GetChanges(), addsVoter)) {
+				return true
+			}
+		}
+		next += uint64(len(entries))
+	}
+	return false
 }
 
 // WasRescued reports whether the group has ever gone on without a majority.

@@ -28,6 +28,10 @@ type Local struct {
 	Superseded bool
 	// Remains is set if quarantined or offline data is here that is known to be deleted.
 	Remains bool
+	// Unconfirmed is set if a stream on disk is held back, since it may be left of a create that failed.
+	Unconfirmed bool
+	// Withdrawn is set if the assignment is that of a create which this server has given up.
+	Withdrawn bool
 	// Migrated is set if a replica of a former nats-server cluster waits here (jetstream/regroup).
 	Migrated bool
 }
@@ -52,6 +56,8 @@ type Replica struct {
 	Leads   bool
 	// Leaderless is set if it has known no leader for longer than an election takes.
 	Leaderless bool
+	// PartnerRemoved is set if it is one of two voters, and the other is lost and removed from the cluster.
+	PartnerRemoved bool
 	// Of a leader: for how long it has been the only member, and the result of Difference.
 	Alone      time.Duration
 	Difference string
@@ -69,6 +75,9 @@ const (
 	DeleteFiles                      // of a stream that is not open
 	DeleteRemains                    // see Local.Remains
 	Drop                             // the replica of a group that was dissolved without it
+	Settle                           // serve or discard an unconfirmed stream
+	Unassign                         // a stream whose create was given up
+	GoOnAlone                        // as the only member of the group, which loses nothing
 	Create                           // an empty replica, for the group to add
 	Recreate                         // an unreplicated memory stream that has ended with its server
 	Recover                          // open an offline stream
@@ -97,6 +106,12 @@ const dissolveDelay = 200 * time.Millisecond
 func Next(want *meta.Listing, have *Local) Step {
 	deleted := want != nil && have.ID != "" && want.Deletes(have.ID)
 	switch {
+	case have.Unconfirmed && have.MetaCurrent:
+		return Step{Settle, "it has no assignment"}
+	case have.Unconfirmed:
+		return Step{Wait, "it is empty and has no assignment, and is not served until there is a meta leader"}
+	case have.Withdrawn:
+		return Step{Unassign, "its create has failed, and it is still assigned"}
 	case deleted && have.Account:
 		return Step{Delete, "it was deleted and is still open"}
 	case deleted:
@@ -182,6 +197,8 @@ func nextForReplica(want *meta.Listing, have *Local, assigned bool) Step {
 		return Step{Replace, "its group has gone on without the replica"}
 	case !slices.Equal(r.Members, want.Members):
 		return Step{SetMembers, "its group has not been told of the assignment"}
+	case assigned && r.PartnerRemoved:
+		return Step{GoOnAlone, "the server of its other replica was removed"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
 	}

@@ -46,6 +46,10 @@ func TestNext(t *testing.T) {
 	}{
 		{"no assignment deletes nothing", nil, open("id"), Done},
 		{"nor a replica", nil, replica("id", Replica{Group: "G", Removed: true}), Done},
+		{"left of a create", r3, Local{Account: true, Unconfirmed: true}, Wait},
+		{"and there is a meta leader", nil, Local{Account: true, Unconfirmed: true, MetaCurrent: true}, Settle},
+		{"its create was given up", r1, Local{Account: true, Withdrawn: true}, Unassign},
+		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), GoOnAlone},
 		{"deleted", deleted, open("id"), Delete},
 		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
 		{"deleted, and quarantined", deleted, Local{Remains: true}, DeleteRemains},
