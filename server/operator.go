@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/operator"
 	"github.com/midge-nats/midge/internal/resolver"
+	"github.com/midge-nats/midge/internal/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -31,9 +32,8 @@ type operators struct {
 
 // The defaults of resolvers. [accounts.md 10]
 const (
-	resolverInterval = time.Minute
-	cacheLimit       = 1000
-	cacheTTL         = time.Hour
+	cacheLimit = 1000
+	cacheTTL   = time.Hour
 )
 
 // trustOperators reads the operators that the options name, and sets the options that
@@ -132,6 +132,9 @@ func (s *Server) wireOperators(opts *Options, trust *operator.Trust) {
 	s.operators = &operators{trust: trust, manager: operator.New(operator.Config{
 		Broker: s.broker, Trust: trust, Timeout: opts.Resolver.Timeout, Services: s.withSystemServices, Cluster: s.ClusterName, Streams: s.claimStreams,
 		System: system, Pinned: opts.PinnedAccounts, Sentinel: opts.DefaultSentinel,
+		Mappings: func(id string, hasJetStream bool) []subject.Mapping {
+			return apiMappings(s.getOpts(), id, hasJetStream)
+		},
 	})}
 }
 
@@ -238,8 +241,6 @@ func (s *Server) openResolver(r *conf.Resolver, secure *tls.Config) (store opera
 		}
 		if set.Cache {
 			set.Limit, set.TTL = cmp.Or(r.Limit, cacheLimit), cmp.Or(r.TTL, cacheTTL)
-		} else {
-			r.Interval = cmp.Or(r.Interval, resolverInterval)
 		}
 		if own, ok := s.getOpts().AccountResolver.(*DirAccResolver); ok && own.dir.Path() == r.Dir {
 			return own.dir, own.dir, nil
