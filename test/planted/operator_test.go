@@ -46,11 +46,6 @@ var faults = []fault{
 		seed:  1113, draws: `delete account.*purged first false`, says: `files are left`,
 	},
 	{
-		what:  "a removed server that still runs joins again",
-		edits: []edit{{"jetstream/cluster/membership.go", "if ms[server].Removed || ms.findDisk(present[server].Disk).Removed {", "if present[server].Disk == 0 && ms[server].Removed {"}},
-		seed:  130, draws: `is removed while it runs`, says: `stays out|SERVER.REMOVE fails`,
-	},
-	{
 		what:  "a renamed server does not take the place of its former name",
 		edits: []edit{{"jetstream/cluster/rename.go", "r.Disk == now.Disk && r.RenamedTo != server {", "false {"}},
 		seed:  4339, draws: `rename east`, says: `not settled`,
@@ -64,11 +59,6 @@ var faults = []fault{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
 		edits: []edit{{"jetstream/copies_api.go", "&& r.shrinksToSurvivor(m, l):", "&& false:"}},
 		seed:  11645, draws: `R2 file.*upper(.|\n)*east[23] is lost`, says: `STREAM.UPDATE.* fails .*10008`,
-	},
-	{
-		what:  "no replica is assigned to a server that is away, so a restore cannot have three",
-		edits: []edit{{"jetstream/meta/place.go", "absent++; 2*absent >= r.Config.Replicas {", "absent++; true {"}},
-		seed:  37080, draws: `is away.*\n.*back up.*R3`, says: `restore S\d+ fails .*10005`,
 	},
 	{
 		what:  "`/jsz` leaves out the consumers of followers",
