@@ -33,8 +33,10 @@ func (t *tenant) member(s *stream.Stream) *member.Member {
 // joinGroup returns the copy for a group that has taken this server in, nil if there is none, or
 // not yet.
 func (sh *sharing) joinGroup(group string) quorum.Machine {
+	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
+	// heartbeat would make the whole journal look set back.
 	m := sh.copies.OfGroup(group)
-	if m == nil {
+	if m == nil || m.HasLeft() {
 		return nil // a nil interface, not a nil *Member
 	}
 	sh.site.Enqueue(m.FindGroup)

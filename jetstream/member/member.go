@@ -92,6 +92,7 @@ type Member struct {
 	answers  map[string]*answer // by question
 	stall    stall
 	survived bool // GoOnAlone was the first rescue of the group
+	left     bool // see Leave
 
 	lead uint64 // the term that the stream knows of; owned by its goroutine
 
@@ -266,7 +267,7 @@ func (m *Member) Copies() (list []quorum.Copy) {
 // the group is gone everywhere and is removed from the journal.
 func (m *Member) Leave(forget bool) error {
 	return m.runOnGroups(func() error {
-		m.opt.Ended = func() {}
+		m.opt.Ended, m.left = func() {}, true
 		if h := m.opt.Groups.Host(); forget {
 			h.Forget(m.opt.Group)
 		} else {
@@ -275,6 +276,9 @@ func (m *Member) Leave(forget bool) error {
 		return nil
 	})
 }
+
+// HasLeft reports whether Leave has run. It is for the goroutine of the groups.
+func (m *Member) HasLeft() bool { return m.left }
 
 // NumFollowing returns how many consumers the copy has while another server leads, 0 for a nil Member.
 func (m *Member) NumFollowing() int { return len(m.ListFollowing()) }
