@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"errors"
+	"path"
 	"sync"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -27,6 +28,9 @@ type interruptedCreates struct {
 func (t *tenant) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool {
 	sh, l := t.engine.shared.Load(), t.listing(s.Name)
 	if sh == nil || !sh.site.CameWithList() || m.Group != "" || m.Former != nil || l != nil && (l.ID == identity(s) || l.Deletes(identity(s))) {
+		return false
+	}
+	if layout.IsAside(path.Base(s.Dir)) {
 		return false
 	}
 	look := stream.New(t.streamEnv, m.Config, m.Created, s.Dir)
