@@ -158,7 +158,7 @@ func (c *onVolumes) awaitRefusal() {
 	c.t.Helper()
 	c.await("a refusal", func(ctx context.Context) error {
 		if err := c.publish(ctx, "KEPT", 64<<10); !isRefusal(err) {
-			return fmt.Errorf("the response is %v", err) //nolint:errorlint // it may be nil
+			return fmt.Errorf("the response is %v", err)
 		}
 		return nil
 	})

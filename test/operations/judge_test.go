@@ -162,10 +162,10 @@ func (w *world) checkServer(srv *server, page *api.Jsz, infos map[*stream]*strea
 		if got == nil || got.State == nil || got.Config == nil {
 			return fmt.Errorf("it lacks %v", s)
 		}
-		if st := got.State; st.Messages != want.Msgs || st.Bytes != want.Bytes || st.LastSeq != want.LastSeq || int(st.Consumers) != want.Consumers {
+		if st := got.State; st.Messages != want.Msgs || st.Bytes != want.Bytes || st.LastSeq != want.LastSeq || st.Consumers != want.Consumers {
 			return fmt.Errorf("its replica of %v has %+v, the leader's %+v", s, *st, want)
 		}
-		if c := got.Config; c.Description != s.config.Description || c.AllowDirect != s.config.AllowDirect || int(c.Replicas) != s.replicas {
+		if c := got.Config; c.Description != s.config.Description || c.AllowDirect != s.config.AllowDirect || c.Replicas != s.replicas {
 			return fmt.Errorf("its replica of %v has outdated settings: %q, allow_direct %t, R%d", s, c.Description, c.AllowDirect, c.Replicas)
 		}
 		if err := w.checkDirect(srv, s); err != nil {
@@ -177,7 +177,7 @@ func (w *world) checkServer(srv *server, page *api.Jsz, infos map[*stream]*strea
 	for name := range has {
 		return fmt.Errorf("it still has %s", name)
 	}
-	if used := uint64(page.Memory + page.Storage); used != bytes {
+	if used := page.Memory + page.Storage; used != bytes {
 		return fmt.Errorf("its usage is %d bytes, its replicas have %d", used, bytes)
 	}
 	return nil

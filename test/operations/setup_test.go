@@ -90,7 +90,7 @@ func (w *world) addCluster(d *domain, name string, size int) {
 func (w *world) start() {
 	harness.Binary(w.t)
 	w.begin = time.Now()
-	w.dir = must[string](w.t)(os.MkdirTemp("", "midge-operations")) //nolint:usetesting // it outlives a failed test
+	w.dir = must[string](w.t)(os.MkdirTemp("", "midge-operations")) // it outlives a failed test
 	w.note("%v", w.setup)
 	if w.setup.tls {
 		w.authority = harness.NewAuthority(w.t)
