@@ -343,6 +343,7 @@ func (m *Member) Redo(index uint64, text []byte) error {
 	if !m.runInTurn(len(text) <= quickBytes, func() error { return m.noteDifference(m.copy.Redo(index, text)) }) {
 		return errOverrun // at once, or the next entry might find room
 	}
+	m.answerDirect() // the leader may be gone before Maintain runs
 	return m.err
 }
 
