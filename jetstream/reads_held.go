@@ -35,6 +35,8 @@ const (
 	askAgainInterval = 20 * time.Millisecond
 	// outsiderDelay is when servers are asked that are no replicas as far as this one knows.
 	outsiderDelay = 200 * time.Millisecond
+	// interestTimeout bounds the wait for the subscription to a forwarded get's reply subject.
+	interestTimeout = 500 * time.Millisecond
 )
 
 // heldReads are the direct gets that wait for a replica. Those of one queue share a goroutine and its
@@ -315,7 +317,20 @@ func (sh *sharing) serveForwardedRead(p *core.Publisher, f *forwardedRead) {
 		return // it has just gone, like a subscriber whose interest is still known
 	}
 	g := &direct.Get{Request: f.Request, Stream: s, Caller: callqueue.CallerAt(f.Reply), Held: true}
-	if !sh.engine.enqueueRead(g) {
-		g.Refuse(p)
+	serve := func(p *core.Publisher) {
+		if !sh.engine.enqueueRead(g) {
+			g.Refuse(p)
+		}
 	}
+	if s.Env.Account.HasInterest(f.Reply) {
+		serve(p)
+		return
+	}
+	// The get came by way of another server, and may have overtaken the subscription to its reply subject.
+	sh.engine.workers.Go("jetstream held reads", func() {
+		sh.engine.broker.AwaitRoutes(interestTimeout)
+		p := sh.engine.broker.NewPublisher(core.KindJetStream)
+		serve(p)
+		p.EndBatch()
+	})
 }
