@@ -2,6 +2,7 @@ package leafnode_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -68,22 +69,18 @@ func TestConnectionsAtOnce(t *testing.T) {
 		all.Go(func() { w.Send(t, `CONNECT {"name":"x","cluster":"x","remote_account":"$G"}|`) })
 	}
 	all.Wait()
-	harness.Until(t, "one is left", func() bool { return leafs(t, srv) == 1 })
-	ended := 0
-	for _, w := range wires {
+	hasEnded := func(w *harness.Wire) bool {
 		w.Send(t, "PING|")
 		for {
-			line, ok := w.Line(t)
-			if !ok || line == "PONG" {
-				if !ok {
-					ended++
-				}
-				break
+			if line, ok := w.Line(t); !ok || line == "PONG" {
+				return !ok
 			}
 		}
 	}
-	if ended != len(wires)-1 {
-		t.Errorf("%d of %d connections ended", ended, len(wires))
+	wires = slices.DeleteFunc(wires, hasEnded) // after which the server has read every CONNECT
+	harness.Until(t, "one is left", func() bool { return leafs(t, srv) == 1 })
+	if left := len(slices.DeleteFunc(wires, hasEnded)); left != 1 {
+		t.Errorf("%d connections are left", left)
 	}
 }
 
