@@ -195,7 +195,8 @@ func TestRecorderAllocs(t *testing.T) {
 	s := &Server{Name: "S", ID: "N", Version: "1"}
 	buf := make([]byte, 0, 4096)
 	now := time.Now()
-	if n := testing.AllocsPerRun(200, func() { one(hdr, buf, s, now) }); n > 2 {
+	// The count is that of the whole process. Many runs keep what other goroutines allocate out of the average.
+	if n := testing.AllocsPerRun(20_000, func() { one(hdr, buf, s, now) }); n > 2 {
 		t.Errorf("a traced message allocated %v times, want at most 2", n)
 	}
 }
