@@ -30,10 +30,10 @@ cover: ## make test with statement coverage by package, profile in cover.out
 $(CHECKS):
 	@.ci/target $@
 
-check: ## the quick part of lint: format, vet, and the rules in internal/lint
+check: ## the quick part of lint: format, vet, and the rules in internal/dev/lint
 	@test -z "$$(gofmt -l .)" || { echo "not formatted:"; gofmt -l .; exit 1; }
 	$(GO) vet ./...
-	$(GO) test ./internal/lint
+	$(GO) test ./internal/dev/lint
 
 bench: ## benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...

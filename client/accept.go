@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/protocol"
 )
 

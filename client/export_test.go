@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/client"
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/trace"
 )
 

@@ -4,8 +4,8 @@ package client
 
 import (
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/drops"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/logtest"
 	"github.com/midge-nats/midge/protocol"

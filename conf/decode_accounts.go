@@ -1,6 +1,6 @@
 package conf
 
-import "github.com/midge-nats/midge/internal/subject"
+import "github.com/midge-nats/midge/internal/pubsub/subject"
 
 // accountEntry is one account while it is decoded, with its users.
 type accountEntry struct {

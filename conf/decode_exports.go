@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // exportEntry is one export while it is decoded.

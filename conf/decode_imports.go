@@ -3,7 +3,7 @@ package conf
 import (
 	"strings"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // source is the exporter's side of an import.

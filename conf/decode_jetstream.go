@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/conflang"
+	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
 // jetStreamEntry is the jetstream block while it is decoded.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/base/redact"
 )
 
 // The link blocks: what may stand in cluster, gateway and leafnodes.

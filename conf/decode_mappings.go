@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // percent reads a percentage with or without its sign.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 var permissionFields block[Permissions]

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"github.com/midge-nats/midge/internal/textfile"
+	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
 var resolverURL = sync.OnceValue(func() *regexp.Regexp {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/textfile"
+	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
 // tlsEntry is a tls block while it is decoded.

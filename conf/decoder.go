@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/conflang"
+	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
 // The configuration as it is written: a tree of fields, each with a node for its value.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/base/redact"
 )
 
 // Changes has the log lines for the changes of a reload. [C-20]

@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"reflect"
 
-	"github.com/midge-nats/midge/internal/conflang"
+	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
 // ProcessConfigFile applies a configuration file on top of these options, as each reload

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // CheckImports returns the problems between accounts: exports to unknown accounts,

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/conflang"
+	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
 // The kinds of values, in the words of people who write configurations.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/conflang"
+	"github.com/midge-nats/midge/conf/internal/conflang"
 )
 
 // Load reads a configuration file. If the file could be parsed but is invalid, the error

@@ -1,6 +1,6 @@
 package conf
 
-import "github.com/midge-nats/midge/internal/redact"
+import "github.com/midge-nats/midge/internal/base/redact"
 
 // shown returns a misplaced value for a message, if it may be shown. A text may be a URL with a
 // password, and a map or list may hold any secret.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/redact"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // Validate checks options against each other. A start makes these checks, -t does not.

@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/internal/measured"
-	"github.com/midge-nats/midge/internal/subject"
-	"github.com/midge-nats/midge/internal/sublist"
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 )
 

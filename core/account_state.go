@@ -2,7 +2,7 @@ package core
 
 // Hot path.
 
-import "github.com/midge-nats/midge/internal/sublist"
+import "github.com/midge-nats/midge/internal/pubsub/sublist"
 
 // accountState is what a publisher keeps for one account: its match cache, and the
 // counts of this batch. Requests to another account's service alternate between two.

@@ -5,7 +5,7 @@ package core
 import (
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
 // MayPublish reports whether the connection may publish to a subject. It uses up

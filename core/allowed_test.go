@@ -3,7 +3,7 @@ package core
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
 // A client hears of a refused subscription, and so does the log.

@@ -5,7 +5,7 @@ package core
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/internal/sublist"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

@@ -4,7 +4,7 @@ package core
 
 import (
 	"github.com/midge-nats/midge/internal/gatewayreply"
-	"github.com/midge-nats/midge/internal/sublist"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
 // findReceivers looks up the receivers of the burst, and reports whether its messages

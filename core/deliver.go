@@ -3,10 +3,10 @@ package core
 // Hot path.
 
 import (
-	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/drops"
 	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/internal/measured"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/trace"
 )
 

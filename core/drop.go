@@ -6,7 +6,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 )
 

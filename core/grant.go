@@ -3,7 +3,7 @@ package core
 import (
 	"time"
 
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/access"
 	"github.com/midge-nats/midge/internal/gatewayreply"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

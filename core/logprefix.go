@@ -5,7 +5,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // setLogPrefix sets how log lines name the connection: by its address and id, and after

@@ -5,8 +5,8 @@ package core
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/internal/bufpool"
-	"github.com/midge-nats/midge/internal/queue"
+	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/internal/base/queue"
 )
 
 // blockBytes is the size of a full outbound block, and so the most that one

@@ -3,7 +3,7 @@ package core
 import (
 	"strings"
 
-	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/base/redact"
 )
 
 // ProtocolLog configures how operations and deliveries are logged. [C-14]

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/sharing"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"

@@ -5,7 +5,7 @@ package core
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/internal/sublist"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
 // publishQueues offers m to one member of each queue group and reports whether one on

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
 // shares publishes n messages one by one and counts who got them.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/midge-nats/midge/internal/bufpool"
+	"github.com/midge-nats/midge/internal/base/bufpool"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // share makes an account import the service "svc" from another.

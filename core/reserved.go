@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/drops"
 	"github.com/midge-nats/midge/internal/gatewayreply"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

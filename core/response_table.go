@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/trace"
 )
 

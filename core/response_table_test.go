@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/base/token"
 )
 
 // crossings returns a function that sends a request through an import to a handler,

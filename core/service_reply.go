@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/drops"
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

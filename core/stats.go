@@ -3,7 +3,7 @@ package core
 import (
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 // Traffic counts messages and their bytes: header block and payload.

@@ -3,7 +3,7 @@ package core
 import (
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // StreamImport lets the users of one account subscribe to messages of another.

@@ -5,7 +5,7 @@ package core
 import (
 	"time"
 
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/trace"
 )
 

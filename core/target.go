@@ -5,8 +5,8 @@ package core
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/internal/access"
 	"github.com/midge-nats/midge/internal/gatewayreply"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

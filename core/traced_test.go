@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/trace"
 )
 

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -3,8 +3,8 @@ package gateway
 import (
 	"crypto/tls"
 
-	"github.com/midge-nats/midge/internal/link"
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/transport/link"
 )
 
 // startFailover watches an outbound connection until it has ended. [G-42]

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/gatewayreply"
-	"github.com/midge-nats/midge/internal/token"
 )
 
 // AddTargets adds each other cluster with interest in a message to its targets, the nearest first.

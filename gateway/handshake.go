@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/link"
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/link"
-	"github.com/midge-nats/midge/internal/sublist"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
+	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
 

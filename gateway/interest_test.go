@@ -3,7 +3,7 @@ package gateway
 import (
 	"testing"
 
-	"github.com/midge-nats/midge/internal/link"
+	"github.com/midge-nats/midge/internal/transport/link"
 )
 
 // Plain interest counts when the other server has told everything, and groups at

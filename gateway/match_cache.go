@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/sublist"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
 // matchCache caches other clusters' interest in one account for one publisher. It belongs to the

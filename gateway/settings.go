@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/midge-nats/midge/internal/link"
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/transport/link"
 )
 
 // Settings are what the configuration says about gateways. Immutable.

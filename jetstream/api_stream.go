@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/meta"
 	"github.com/midge-nats/midge/jetstream/store"

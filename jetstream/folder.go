@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/callqueue"
 )

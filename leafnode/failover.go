@@ -1,7 +1,7 @@
 package leafnode
 
 import (
-	"github.com/midge-nats/midge/internal/link"
+	"github.com/midge-nats/midge/internal/transport/link"
 )
 
 // newFailover returns the failover of a connection to a hub. [L-37]

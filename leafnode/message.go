@@ -6,9 +6,9 @@ import (
 	"bytes"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/drops"
 	"github.com/midge-nats/midge/internal/gatewayreply"
-	"github.com/midge-nats/midge/internal/link"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // Proxy is an HTTP proxy between this server and a hub. Immutable.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/link"
+	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
 

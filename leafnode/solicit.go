@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/internal/link"
-	"github.com/midge-nats/midge/internal/netx"
-	"github.com/midge-nats/midge/internal/websocket"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/transport/link"
+	"github.com/midge-nats/midge/internal/transport/websocket"
 	"github.com/midge-nats/midge/protocol"
 )
 

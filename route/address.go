@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // peerAddress returns where to dial another connection to a connected server: first the address

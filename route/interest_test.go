@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/logtest"
-	"github.com/midge-nats/midge/internal/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/link"
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/link"
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/transport/link"
 )
 
 // Settings are what the configuration says about the cluster. Immutable.

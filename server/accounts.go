@@ -7,9 +7,9 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/access"
 	"github.com/midge-nats/midge/internal/auth"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // setup is the compiled form of the options for accounts and users. It is complete

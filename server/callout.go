@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/callout"
-	"github.com/midge-nats/midge/internal/operator"
+	"github.com/midge-nats/midge/internal/auth/callout"
+	"github.com/midge-nats/midge/internal/auth/operator"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/nats-io/jwt/v2"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/resolver"
+	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
 // DeleteTokens sets what happens to the token of a deleted account.

@@ -1,6 +1,6 @@
 package server
 
-import "github.com/midge-nats/midge/internal/subject"
+import "github.com/midge-nats/midge/internal/pubsub/subject"
 
 // apiMappings returns the mappings of the JetStream API that an account has before its own: those of this
 // server's domain and, if the account has no JetStream here, the one to its default_js_domain. [J-122]

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // The types that a program uses to embed the server, by their names in the reference's

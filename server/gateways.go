@@ -5,9 +5,9 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/gateway"
-	"github.com/midge-nats/midge/internal/link"
+	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/revocation"
+	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -3,7 +3,7 @@ package server
 import (
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 

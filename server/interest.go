@@ -1,8 +1,8 @@
 package server
 
 import (
-	"github.com/midge-nats/midge/internal/link"
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/transport/link"
 )
 
 // linkInterest lists the interest sent and received over each link, for monitoring.

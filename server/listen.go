@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/client"
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 

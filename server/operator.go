@@ -14,9 +14,9 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/operator"
-	"github.com/midge-nats/midge/internal/resolver"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/auth/operator"
+	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // Ports are the URLs of a server's listeners by protocol: the content of the ports

@@ -8,7 +8,7 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // startProfiling opens the port for go tool pprof, if one is configured. [C-9: prof_port]

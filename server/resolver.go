@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/resolver"
+	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
 // AccountResolver is a program's own store of account JWTs.

@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/link"
+	"github.com/midge-nats/midge/internal/auth/revocation"
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/netx"
-	"github.com/midge-nats/midge/internal/revocation"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/route"
 	"github.com/nats-io/nkeys"
 )

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logtest"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 )
 
 // signalled counts the servers of the process that handle its signals. After a signal the

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/textfile"
+	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
 // TLSConfigOpts say what GenTLSConfig makes.

@@ -15,9 +15,9 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/netx"
-	"github.com/midge-nats/midge/internal/websocket"
+	"github.com/midge-nats/midge/internal/transport/websocket"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/server"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/base/redact"
 )
 
 // serverArgs parses a server command line like Go's flag package: -p 4222, -p=4222,

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/redact"
-	"github.com/midge-nats/midge/internal/textfile"
+	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/base/textfile"
 	"github.com/midge-nats/midge/server"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/spf13/pflag"
 
-	"github.com/midge-nats/midge/internal/textfile"
+	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
 // connectFlags say how a tool connects to a NATS system as a client.

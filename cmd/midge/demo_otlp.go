@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/otlp"
+	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/internal/redact"
+	"github.com/midge-nats/midge/internal/base/redact"
 )
 
 // remedyError is an error with advice.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/explain"
+	"github.com/midge-nats/midge/internal/monitor/explain"
 )
 
 // explainFlags are the flags of midge explain.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/internal/tracepage"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
 // sequel is one event in the life of a message after a stream has stored it, such as a

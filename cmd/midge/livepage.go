@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/livepage"
+	"github.com/midge-nats/midge/internal/ui/livepage"
 	"github.com/midge-nats/midge/server"
 )
 

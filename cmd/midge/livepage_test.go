@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/explain"
-	"github.com/midge-nats/midge/internal/livepage"
-	"github.com/midge-nats/midge/internal/tracepage"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/ui/livepage"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/server"
 )
 

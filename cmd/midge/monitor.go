@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/midge-nats/midge/internal/metrics"
+	"github.com/midge-nats/midge/internal/monitor/metrics"
 	"github.com/midge-nats/midge/server/otel"
 )
 

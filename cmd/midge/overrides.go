@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/textfile"
+	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
 // override applies the flags on top of the file's options, at the start and at every

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/otlp"
+	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
 // The reference lists every environment variable that the program reads, and no other.

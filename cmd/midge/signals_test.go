@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logtest"
 	"github.com/midge-nats/midge/internal/process"
 	"github.com/midge-nats/midge/server"

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/midge-nats/midge/internal/explain"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // traceFlags are the flags of midge trace.

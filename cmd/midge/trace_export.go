@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/exporter"
-	"github.com/midge-nats/midge/internal/otlp"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/otel/exporter"
+	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 )

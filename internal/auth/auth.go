@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/access"
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/access"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
 // VerifyNonce checks that sig is the signature, by the holder of a public key, of the

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // Waiting counts the measured requests of an account's users that have no answer yet, by

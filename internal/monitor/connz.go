@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // defaultLimit is how many entries a page lists unless another number is

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 // Dropz is the page of messages that the server has discarded. It is midge's own.

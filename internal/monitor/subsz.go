@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // SubszOptions are the parameters of /subsz.

@@ -8,9 +8,8 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/api"
-
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // Varz is the page of general figures. [M-1]

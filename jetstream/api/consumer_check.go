@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // ConsumerEnv is what the rules for consumers need to know of their stream, the

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // checkMirror checks what a mirror may have. [J-92]

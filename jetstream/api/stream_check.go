@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // Limits of names and texts, in bytes.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // CheckUpdate returns why a prepared configuration may not replace another one, nil if

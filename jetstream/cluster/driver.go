@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/internal/group"
-	"github.com/midge-nats/midge/internal/queue"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/queue"
 	"github.com/midge-nats/midge/jetstream/journal"
 	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/store"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/journal"
 	"github.com/midge-nats/midge/jetstream/meta"

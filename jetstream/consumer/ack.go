@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/lifecycle"

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/lifecycle"
 	"github.com/midge-nats/midge/jetstream/store"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 )
 
 // A pull asks for one message at least, and reading it never fails but with an

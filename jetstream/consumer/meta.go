@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Meta returns what is stored about the consumer.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 

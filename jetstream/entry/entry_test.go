@@ -7,8 +7,8 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/dedupe"
-	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/replica"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // An entry of a stream's log comes from another server: it is as it was, or refused.

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/sublist"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
 // Index finds the streams of a system by subject. It implements core.Streams. Any goroutine may use

@@ -3,7 +3,7 @@ package member
 import (
 	"time"
 
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/stream"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/headers"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logtest"
 	"github.com/midge-nats/midge/jetstream/api"
 )

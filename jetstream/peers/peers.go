@@ -21,9 +21,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/group"
-	"github.com/midge-nats/midge/internal/queue"
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

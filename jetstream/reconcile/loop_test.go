@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/meta"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // assign returns the assignment of the stream with the ID "id". N2 bootstraps its group, if it has one.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Copy is a copy of a stream that waits for others.

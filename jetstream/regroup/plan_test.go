@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/takeover"
 )
 

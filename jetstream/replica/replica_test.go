@@ -11,11 +11,11 @@ import (
 	"testing/cryptotest"
 
 	"github.com/midge-nats/midge/internal/seedtest"
-	"github.com/midge-nats/midge/internal/storetest"
 	"github.com/midge-nats/midge/jetstream/journal"
 	"github.com/midge-nats/midge/jetstream/quorum"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/clock"
 	"github.com/midge-nats/midge/jetstream/lifecycle"

@@ -1,6 +1,6 @@
 // Package store is what the stream engine keeps its messages in: the interfaces
 // and the values that both stores share. The stores themselves are store/file
-// (segments on a disk of package vfs) and store/memory; internal/storetest is the test
+// (segments on a disk of package vfs) and store/memory; jetstream/store/storetest is the test
 // suite of both.
 //
 // # Staging and committing

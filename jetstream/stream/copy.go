@@ -9,14 +9,14 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/queue"
+	"github.com/midge-nats/midge/internal/base/queue"
 	"github.com/midge-nats/midge/jetstream/dedupe"
 	"github.com/midge-nats/midge/jetstream/entry"
-	"github.com/midge-nats/midge/jetstream/layout"
 	"github.com/midge-nats/midge/jetstream/replica"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Copy is one copy of a stream as a machine of its group (jetstream/quorum). Its methods are

@@ -2,7 +2,7 @@ package stream
 
 import (
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/lifecycle"
 	"github.com/midge-nats/midge/jetstream/store"

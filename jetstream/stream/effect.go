@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/drops"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/entry"
 	"github.com/midge-nats/midge/jetstream/store"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/consumer"
 	"github.com/midge-nats/midge/jetstream/entry"
-	"github.com/midge-nats/midge/jetstream/layout"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // writeNotes writes agreed notes to disk. A copy that stops halfway writes them again on restart.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/clock"
 	"github.com/midge-nats/midge/jetstream/consumer"

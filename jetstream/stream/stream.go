@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/queue"
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/clock"
 	"github.com/midge-nats/midge/jetstream/consumer"

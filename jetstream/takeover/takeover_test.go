@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/group"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/logtest"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/vfs"

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/internal/group"
-	"github.com/midge-nats/midge/internal/otlp"
-	"github.com/midge-nats/midge/internal/spans"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/otel/spans"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 )

@@ -1,6 +1,6 @@
 package otel
 
-import "github.com/midge-nats/midge/internal/otlp"
+import "github.com/midge-nats/midge/internal/otel/otlp"
 
 // Figure is one number about the export, named as Prometheus names it.
 type Figure struct {

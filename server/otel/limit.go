@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/midge-nats/midge/internal/otlp"
+	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
 // announcedFactor is how many times an account's limit its announced messages may come: each server

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/livepage"
+	"github.com/midge-nats/midge/internal/ui/livepage"
 	"github.com/midge-nats/midge/test/harness"
 )
 

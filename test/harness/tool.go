@@ -31,7 +31,7 @@ func Missing(t testing.TB, what string) {
 	t.Skipf("SKIPPED: %s is missing; docs/contributing.md says how to get it", what)
 }
 
-// needTool skips a test under make test, which does the same whatever is installed. internal/testsum
+// needTool skips a test under make test, which does the same whatever is installed. internal/dev/testsum
 // recognizes the text, and fails CI if no other target runs the test.
 func needTool(t testing.TB, what string) {
 	t.Helper()

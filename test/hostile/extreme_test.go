@@ -14,8 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/explain"
 	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/seedtest"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/harness"
@@ -260,7 +260,7 @@ func (x *extremes) apiCalls() {
 
 // systemRequests sends every request that the server subscribes to in the system account.
 func (x *extremes) systemRequests() {
-	common := fieldsIn(x.t, "internal/system/services.go", "internal/system/commands.go", "internal/system/profile.go", "internal/system/subscribers.go")
+	common := fieldsIn(x.t, "internal/monitor/system/services.go", "internal/monitor/system/commands.go", "internal/monitor/system/profile.go", "internal/monitor/system/subscribers.go")
 	byName := map[string][]field{
 		"SUBSZ": fieldsOf[monitor.SubszOptions](), "CONNZ": fieldsOf[monitor.ConnzOptions](), "ROUTEZ": fieldsOf[monitor.LinkOptions](),
 		"LEAFZ": fieldsOf[monitor.LinkOptions](), "GATEWAYZ": fieldsOf[monitor.GatewayzOptions](), "DROPZ": fieldsOf[monitor.DropzOptions](),

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/token"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/test/harness"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/explain"
+	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/server"
 )
 

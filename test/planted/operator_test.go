@@ -31,7 +31,7 @@ var faults = []fault{
 		edits: []edit{
 			{"server/server.go", "if err := s.startOperators(); err != nil { // before streams", "if err := error(nil); err != nil { //"},
 			{"server/server.go", "s.useStoredAccounts()", "if err := s.startOperators(); err != nil { return err }; s.useStoredAccounts()"},
-			{"internal/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
+			{"internal/auth/operator/manager.go", "if s == nil {\n\t\treturn \"\", ErrNotOpen", "if false {\n\t\treturn \"\", ErrNotOpen"},
 		},
 		seed: 31928, draws: `full resolver(.|\n)*R3 file(.|\n)*restart east`, says: `panic: `,
 	},

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // via is how a message came to a server.

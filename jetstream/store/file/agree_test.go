@@ -9,8 +9,8 @@ import (
 	"testing/cryptotest"
 
 	"github.com/midge-nats/midge/internal/seedtest"
-	"github.com/midge-nats/midge/internal/storetest"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

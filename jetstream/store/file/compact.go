@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/ownfile"
-	"github.com/midge-nats/midge/jetstream/subjects"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 func subjectID(id int) subjects.ID { return subjects.ID(id) }

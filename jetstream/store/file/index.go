@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/ownfile"
-	"github.com/midge-nats/midge/jetstream/subjects"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // indexCount is how many indexes were opened.

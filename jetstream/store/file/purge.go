@@ -3,10 +3,10 @@ package file
 import (
 	"errors"
 
-	"github.com/midge-nats/midge/internal/subject"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/subjects"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // Purge removes messages by filter, by sequence, or all but the newest few, and

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/subjects"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

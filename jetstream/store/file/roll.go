@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/ownfile"
-	"github.com/midge-nats/midge/jetstream/subjects"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // MaxGap is the longest run of unused sequences that is worth having inside a segment, which keeps

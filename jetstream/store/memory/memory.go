@@ -16,7 +16,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/expiry"
-	"github.com/midge-nats/midge/jetstream/subjects"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // blockMessages is how many sequences a block holds.

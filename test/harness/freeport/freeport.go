@@ -8,7 +8,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/midge-nats/midge/internal/netx"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // The ports that Next returns. Those above are the system's, for whoever asks

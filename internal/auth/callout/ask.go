@@ -1,0 +1,286 @@
+package callout
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+)
+
+// Config is what an asker needs to know of its server.
+type Config struct {
+	Broker *core.Broker
+	Keys   func() (nkeys.KeyPair, error) // sign requests; called for the first one
+	Curve  nkeys.KeyPair                 // encrypts them
+	Server func() jwt.ServerID           // describes the server
+	// Timeout is how long an answer may take.
+	Timeout func() time.Duration
+	// Refused is called for clients that the service of an account refused.
+	Refused func(acc *core.Account, c *core.Conn)
+}
+
+// Asker asks authorization services. Any goroutine may use it.
+type Asker struct {
+	Config
+	server  func() (*signer, error)
+	xkey    string
+	inbox   string // prefix of reply subjects
+	context context.Context
+	cancel  context.CancelFunc
+
+	mu      sync.Mutex // guards the fields below
+	inboxes map[*core.Account]*core.Subscription
+	waiting map[string]chan []byte // answers by reply subject
+}
+
+// signer is the key that signs requests, and the server's id for services.
+type signer struct {
+	keys nkeys.KeyPair
+	id   string // public key
+}
+
+// NewAsker makes an asker.
+func NewAsker(c Config) (*Asker, error) {
+	k := &Asker{
+		Config: c, inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
+		inboxes: make(map[*core.Account]*core.Subscription), waiting: make(map[string]chan []byte),
+	}
+	var err error
+	if k.xkey, err = c.Curve.PublicKey(); err != nil {
+		return nil, fmt.Errorf("server curve key: %w", err)
+	}
+	k.server = sync.OnceValues(func() (*signer, error) {
+		keys, err := c.Keys()
+		if err != nil {
+			return nil, fmt.Errorf("server key: %w", err)
+		}
+		id, err := keys.PublicKey()
+		if err != nil {
+			return nil, fmt.Errorf("server key: %w", err)
+		}
+		return &signer{keys, id}, nil
+	})
+	k.context, k.cancel = context.WithCancel(context.Background())
+	return k, nil
+}
+
+// Stop cancels all waiting requests.
+func (k *Asker) Stop() {
+	k.cancel()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for acc, sub := range k.inboxes {
+		acc.Unhandle(sub)
+	}
+	clear(k.inboxes)
+}
+
+// Target is a service to ask.
+type Target struct {
+	Account *core.Account // where it listens
+	Issuer  string        // the account's public key, the subject of the request
+	XKey    string        // the public key to encrypt requests for, "" for none
+	// Token is the user JWT of a client in operator mode, nil otherwise.
+	Token *jwt.UserClaims
+	// Signed reports whether a key may sign the answer.
+	Signed func(issuer, issuerAccount string) bool
+}
+
+// audience is the audience of the requests' JWTs.
+const audience = "nats-authorization-request"
+
+// xkeyHeader is the header with the public key of the server that encrypted the request.
+const xkeyHeader = "Nats-Server-Xkey"
+
+// errNobody is the error when the service does not run.
+var errNobody = errors.New("no authorization service listens")
+
+// Ask asks a service for the user of a client. It blocks the client's read loop. The
+// claims are for a key that was generated for this request; the caller checks who
+// signed them and what they allow.
+func (k *Asker) Ask(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
+	claims, err := k.askService(c, req, t)
+	if err != nil {
+		k.Refused(t.Account, c)
+	}
+	return claims, err
+}
+
+func (k *Asker) askService(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
+	server, err := k.server()
+	if err != nil {
+		return nil, fmt.Errorf("authorization request: %w", err)
+	}
+	user, err := nkeys.CreateUser()
+	if err != nil {
+		return nil, fmt.Errorf("authorization request: %w", err)
+	}
+	key, err := user.PublicKey()
+	if err != nil {
+		return nil, fmt.Errorf("authorization request: %w", err)
+	}
+	header, payload, err := k.request(server, c, req, t, key)
+	if err != nil {
+		return nil, fmt.Errorf("authorization request: %w", err)
+	}
+	answer, err := k.exchange(t.Account, header, payload)
+	if err != nil {
+		return nil, fmt.Errorf("authorization request: %w", err)
+	}
+	claims, err := k.read(answer, server, t, key)
+	if err != nil {
+		return nil, fmt.Errorf("authorization response: %w", err)
+	}
+	return claims, nil
+}
+
+// request returns the header and payload of a request.
+func (k *Asker) request(server *signer, c *core.Conn, req *protocol.Connect, t Target, userKey string) (header, payload []byte, err error) {
+	claims := jwt.NewAuthorizationRequestClaims(t.Issuer)
+	claims.Audience = audience
+	claims.Expires = time.Now().Add(k.Timeout()).Unix()
+	claims.UserNkey = userKey
+	claims.Server = k.Server()
+	claims.Server.ID, claims.Server.XKey = server.id, k.xkey
+	describe(&claims.AuthorizationRequest, c, req)
+	if t.Token != nil {
+		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.Token.Name, t.Token.Tags
+	}
+	token, err := claims.Encode(server.keys)
+	if err != nil {
+		return nil, nil, err
+	}
+	if t.XKey == "" {
+		return nil, []byte(token), nil
+	}
+	sealed, err := k.Curve.Seal([]byte(token), t.XKey)
+	if err != nil {
+		return nil, nil, err
+	}
+	return protocol.AppendWithHeader(nil, nil, xkeyHeader, k.xkey), sealed, nil
+}
+
+// exchange publishes a request and waits for the answer.
+func (k *Asker) exchange(acc *core.Account, header, payload []byte) ([]byte, error) {
+	if err := k.listen(acc); err != nil {
+		return nil, err
+	}
+	reply := k.inbox + rand.Text()[:8]
+	ch := make(chan []byte, 1)
+	k.mu.Lock()
+	k.waiting[reply] = ch
+	k.mu.Unlock()
+	defer func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		delete(k.waiting, reply)
+	}()
+	p := k.Broker.NewPublisher(core.KindSystem)
+	sent := p.PublishInternalFor(core.IntentServer, acc, []byte(auth.CalloutSubject), []byte(reply), header, payload)
+	p.EndBatch()
+	if !sent {
+		return nil, errNobody
+	}
+	timeout := time.NewTimer(k.Timeout())
+	defer timeout.Stop()
+	select {
+	case answer := <-ch:
+		return answer, nil
+	case <-timeout.C:
+		return nil, errors.New("no answer in time")
+	case <-k.context.Done():
+		return nil, errors.New("server is shutting down")
+	}
+}
+
+// listen subscribes to the reply subjects in an account, once.
+func (k *Asker) listen(acc *core.Account) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.inboxes[acc] != nil {
+		return nil
+	}
+	if k.context.Err() != nil {
+		return k.context.Err()
+	}
+	sub, err := acc.Handle(k.inbox+"*", "", k.handleReply)
+	if err != nil {
+		return err
+	}
+	k.inboxes[acc] = sub
+	return nil
+}
+
+func (k *Asker) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	ch := k.waiting[string(m.Subject)]
+	if ch == nil {
+		return true // too late
+	}
+	select {
+	case ch <- append([]byte(nil), m.Payload()...):
+	default: // the first answer counts
+	}
+	return true
+}
+
+// jwtPrefix begins every JWT that is not encrypted.
+const jwtPrefix = "eyJ"
+
+// read decodes an answer, and checks that it is from the service, for this server and
+// about this request.
+func (k *Asker) read(answer []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
+	defer resolver.Guard(&err)
+	if len(answer) == 0 {
+		return nil, errors.New("empty")
+	}
+	if !strings.HasPrefix(string(answer), jwtPrefix) {
+		if t.XKey == "" {
+			return nil, errors.New("sealed, but no xkey is configured")
+		}
+		if answer, err = k.Curve.Open(answer, t.XKey); err != nil {
+			return nil, fmt.Errorf("open: %w", err)
+		}
+	}
+	r, err := jwt.DecodeAuthorizationResponseClaims(string(answer))
+	if err != nil {
+		return nil, err
+	}
+	vr := jwt.CreateValidationResults()
+	r.Validate(vr)
+	switch {
+	case r.Subject != userKey:
+		return nil, errors.New("subject does not match the request")
+	case r.Audience != server.id:
+		return nil, errors.New("audience is another server")
+	case !t.Signed(r.Issuer, r.IssuerAccount):
+		return nil, errors.New("issuer is not the service's account")
+	case r.Error != "":
+		return nil, fmt.Errorf("refused: %q", r.Error)
+	case vr.IsBlocking(true):
+		return nil, fmt.Errorf("not valid: %w", vr.Issues[0])
+	}
+	if claims, err = jwt.DecodeUserClaims(r.Jwt); err != nil {
+		return nil, fmt.Errorf("user JWT: %w", err)
+	}
+	vr = jwt.CreateValidationResults()
+	claims.Validate(vr)
+	switch {
+	case claims.Subject != userKey:
+		return nil, errors.New("user JWT: subject does not match the request")
+	case vr.IsBlocking(true):
+		return nil, fmt.Errorf("user JWT: not valid: %w", vr.Issues[0])
+	}
+	return claims, nil
+}

@@ -1,0 +1,227 @@
+package operator
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/nats-io/jwt/v2"
+)
+
+// account is an account in use, as its claims were compiled.
+type account struct {
+	// Immutable: an update puts another account in its place.
+	id     string
+	token  string
+	claims *jwt.AccountClaims
+	core   *core.Account
+
+	defaults access.Rules // of users without permissions of their own
+	// Those of the claims that can be compiled, in their order.
+	exports  []export
+	mappings *subject.Mappings
+	tracing  *core.Tracing
+
+	// Guarded by Manager.mu.
+	expiry   *time.Timer // closes connections when the claims expire; nil for never
+	imports  *time.Timer // compiles imports again when a token expires; nil for never
+	services []*core.ServiceImport
+}
+
+// export is an export with what its claims say about who may import it.
+type export struct {
+	claim *jwt.Export
+	core  *core.Export
+}
+
+// parseAccount decodes an account's token and checks that it is valid, about this account,
+// and signed by a key that the server trusts. An expired one passes: see account.expired.
+func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
+	c, err := resolver.Decode(token)
+	if err != nil {
+		return nil, err
+	}
+	if c.Subject != id {
+		return nil, errMismatch
+	}
+	if err := t.checkIssuer(c.Issuer); err != nil {
+		return nil, err
+	}
+	vr, err := validate(c)
+	if err != nil {
+		return nil, err
+	}
+	if vr.IsBlocking(false) {
+		return nil, &validationError{issues(vr)}
+	}
+	return c, nil
+}
+
+// errDataLimit is the warning about a limit that the reference does not enforce either.
+var errDataLimit = errors.New(`the limit "data" is not enforced: limit "payload", "conn" and JetStream storage instead`)
+
+// errMismatch is the answer to a token under another account's subject.
+var errMismatch = errors.New("subject does not match jwt content")
+
+// validationError is the error for claims that contradict themselves.
+type validationError struct{ issues string }
+
+// Error returns what was found.
+func (e *validationError) Error() string { return "validation errors: [" + e.issues + "]" }
+
+func validate(c jwt.Claims) (vr *jwt.ValidationResults, err error) {
+	defer resolver.Guard(&err)
+	vr = jwt.CreateValidationResults()
+	c.Validate(vr)
+	return vr, nil
+}
+
+// compileAccount compiles the parts of an account that need no other account. What cannot
+// be compiled is left out and listed in problems, so that the rest works.
+func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *account, problems []error) {
+	a = &account{id: id, token: token, claims: c, defaults: rules(&c.DefaultPermissions)}
+	for _, e := range c.Exports {
+		if !subject.Valid(string(e.Subject)) {
+			problems = append(problems, fmt.Errorf("export of %q: invalid subject", e.Subject))
+			continue
+		}
+		err := m.checkLength(string(e.Subject))
+		if err == nil && e.Latency != nil {
+			err = m.checkLength(string(e.Latency.Results))
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("export of %.128q: %w", e.Subject, err))
+			continue
+		}
+		a.exports = append(a.exports, export{e, newExport(e)})
+	}
+	list := slices.DeleteFunc(mappings(c.Mappings), func(r subject.Mapping) bool {
+		err := m.checkLength(r.Source)
+		for _, d := range r.Dests {
+			err = cmp.Or(err, m.checkLength(d.Subject))
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("mapping of %.128q: %w", r.Source, err))
+		}
+		return err != nil
+	})
+	if m.Mappings != nil {
+		list = append(m.Mappings(id, c.Limits.IsJSEnabled()), list...)
+	}
+	if c.Limits.Data > 0 {
+		problems = append(problems, errDataLimit)
+	}
+	var err error
+	if a.mappings, err = subject.NewMappings(list, m.cluster()); err != nil {
+		problems = append(problems, err)
+	}
+	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {
+		if err := m.checkLength(string(t.Destination)); err != nil {
+			return a, append(problems, fmt.Errorf("trace destination: %w", err))
+		}
+		a.tracing = &core.Tracing{Dest: string(t.Destination), Sampling: t.Sampling}
+		if t.Sampling <= 0 || t.Sampling > 100 {
+			a.tracing.Sampling = 100 // [trace.md 2.7]
+		}
+	}
+	return a, problems
+}
+
+// checkLength refuses a subject of claims that is longer than a client could name.
+func (m *Manager) checkLength(subj string) error {
+	if most := m.Broker.MaxSubject(); len(subj) > most {
+		return fmt.Errorf("a subject of %d bytes is too long: max_control_line allows %d", len(subj), most)
+	}
+	return nil
+}
+
+func newExport(e *jwt.Export) *core.Export {
+	x := &core.Export{
+		Subject: string(e.Subject), Service: e.IsService(), Threshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
+	}
+	if l := e.Latency; l != nil && e.IsService() && subject.ValidLiteral(string(l.Results)) {
+		x.Latency = &core.Latency{Subject: string(l.Results), Sampling: int(l.Sampling)} // 0 is by headers, as there
+	}
+	switch {
+	case e.IsStreamResponse():
+		x.Response = core.ResponseStream
+	case e.IsChunkedResponse():
+		x.Response = core.ResponseChunked
+	}
+	if e.TokenReq {
+		x.Approved = []string{} // nobody without a token
+	}
+	return x
+}
+
+// mappings returns the mappings of claims, sorted.
+func mappings(all jwt.Mapping) []subject.Mapping {
+	var list []subject.Mapping
+	for _, source := range slices.Sorted(maps.Keys(all)) {
+		r := subject.Mapping{Source: string(source)}
+		for _, d := range all[source] {
+			r.Dests = append(r.Dests, subject.MappingDest{Subject: string(d.Subject), Percent: int(d.GetWeight()), Cluster: d.Cluster})
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// rules converts the permissions of claims.
+func rules(p *jwt.Permissions) access.Rules {
+	r := access.Rules{
+		PublishAllow: p.Pub.Allow, PublishDeny: p.Pub.Deny, SubscribeAllow: p.Sub.Allow, SubscribeDeny: p.Sub.Deny,
+	}
+	if p.Resp != nil {
+		r.Responses = &access.Responses{Max: p.Resp.MaxMsgs, Expires: p.Resp.Expires}
+	}
+	return r
+}
+
+// limits returns what the account's connections may have.
+func (a *account) limits() core.AccountLimits {
+	l := &a.claims.Limits
+	return core.AccountLimits{
+		Connections: int(l.Conn), Leafnodes: int(l.LeafNodeConn), Subscriptions: int(l.Subs), PayloadBytes: l.Payload,
+	}
+}
+
+// streamLimits returns what the account may store, nil for nothing. [J-123]
+func (a *account) streamLimits() *jwt.OperatorLimits {
+	if !a.claims.Limits.IsJSEnabled() {
+		return nil
+	}
+	return &a.claims.Limits
+}
+
+// expires returns when the claims expire, zero for never.
+func (a *account) expires() time.Time { return unix(a.claims.Expires) }
+
+// expired reports whether the claims have expired, or are not valid yet.
+func (a *account) expired(now time.Time) bool {
+	e := a.expires()
+	return !e.IsZero() && !now.Before(e) || now.Before(unix(a.claims.NotBefore))
+}
+
+// unix converts a time of claims, where 0 means none.
+func unix(seconds int64) time.Time {
+	if seconds <= 0 {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0)
+}
+
+// hasSigningKey reports whether a key may sign for the account: its own or a signing key.
+func (a *account) hasSigningKey(issuer, issuerAccount string) bool {
+	if issuer == a.id {
+		return true
+	}
+	return issuerAccount == a.id && a.claims.SigningKeys.Contains(issuer)
+}

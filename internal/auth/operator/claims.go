@@ -1,0 +1,177 @@
+package operator
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+)
+
+// The answers about claims. [accounts.md 10]
+const (
+	textUpdated   = "jwt updated"
+	textError     = "jwt update resulted in error"
+	textInvalid   = "jwt validation failed"
+	textNoAccount = "n/a" // instead of an unknown account
+)
+
+// errForgets refuses a push. nsc shows the text to whoever pushes.
+var errForgets = errors.New("the memory resolver forgets pushed accounts at a restart: " +
+	"put the new JWT into resolver_preload and reload, or configure a resolver of type full")
+
+// handleLookup answers with an account's token, or with an empty message if the account is
+// unknown. A request that names no account's key is not answered.
+func (s *Service) handleLookup(p *core.Publisher, r *claimsRequest) {
+	if !nkeys.IsValidPublicAccountKey(r.account) {
+		return
+	}
+	token, err := s.manager.StoredToken(r.account)
+	if err != nil {
+		token = ""
+	}
+	s.reply(p, r, []byte(token))
+}
+
+// handleUpdate stores a token that was pushed.
+func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
+	token := strings.TrimSpace(string(r.payload))
+	id := r.account
+	c, err := resolver.Decode(token)
+	if err != nil {
+		s.replyError(p, r, textNoAccount, textError, err)
+		return
+	}
+	if id == "" {
+		id = c.Subject
+	}
+	if s.forgets {
+		s.replyError(p, r, id, textError, errForgets)
+		return
+	}
+	err = s.manager.UpdateAccount(id, token)
+	if _, invalid := errors.AsType[*validationError](err); invalid {
+		s.replyError(p, r, id, textInvalid, err)
+		return
+	}
+	if err != nil {
+		s.replyError(p, r, id, textError, err)
+		return
+	}
+	s.broker.Log().Debugf("%s - %s", textUpdated, id)
+	s.replyJSON(p, r, "data", updated{Account: id, Code: 200, Message: textUpdated})
+}
+
+// handleList answers with all accounts.
+func (s *Service) handleList(p *core.Publisher, r *claimsRequest) {
+	s.replyJSON(p, r, "data", s.dir.List())
+}
+
+// handleDelete removes the accounts that an operator signed a list of.
+func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
+	requester, ids, err := s.deletable(string(r.payload))
+	what := fmt.Sprintf("delete accounts request by %s failed", requester)
+	if err != nil {
+		s.replyError(p, r, "", what, err)
+		return
+	}
+	asked := len(ids)
+	err = s.dir.Delete(ids)
+	gone := slices.DeleteFunc(ids, func(id string) bool {
+		_, e := s.dir.Load(id)
+		return e == nil
+	})
+	s.manager.DropAccounts(gone, protocol.ErrAccountExpired) // clients see an expired account
+	if err != nil {
+		s.replyError(p, r, "", what, err)
+		return
+	}
+	s.replyJSON(p, r, "data", updated{Code: 200, Message: fmt.Sprintf("deleted %d accounts", asked)})
+}
+
+// deletable reads a list of accounts: a generic token about an operator's key, signed
+// by it. requester is that key, "" when it is not known.
+func (s *Service) deletable(token string) (requester string, ids []string, err error) {
+	defer resolver.Guard(&err)
+	c, err := jwt.DecodeGeneric(strings.TrimSpace(token))
+	if err != nil {
+		return requester, nil, err
+	}
+	requester = c.Subject
+	if err := s.dir.MayDelete(); err != nil {
+		return requester, nil, err
+	}
+	if !c.IsSelfSigned() {
+		return requester, nil, errors.New("not self signed")
+	}
+	if s.manager.Trust.checkIssuer(c.Issuer) != nil {
+		return requester, nil, errors.New("not trusted")
+	}
+	vr, err := validate(c)
+	if err != nil {
+		return requester, nil, err
+	}
+	if vr.IsBlocking(true) {
+		return requester, nil, errors.New(issues(vr))
+	}
+	list, ok := c.Data["accounts"].([]any)
+	if !ok {
+		return requester, nil, errors.New("malformed request")
+	}
+	for _, v := range list {
+		id, ok := v.(string)
+		switch {
+		case !ok:
+			return requester, nil, errors.New("malformed request")
+		case id == s.account.Name():
+			return requester, nil, errors.New("not allowed to delete system account")
+		}
+		ids = append(ids, id)
+	}
+	return requester, ids, nil
+}
+
+// sendAllTokens sends all tokens to a server whose tokens differ from these, and then an
+// empty message as the end.
+func (s *Service) sendAllTokens(p *core.Publisher, r *claimsRequest) {
+	if hash := s.dir.Hash(); !bytes.Equal(r.payload, hash[:]) {
+		for _, id := range s.dir.List() {
+			token, err := s.dir.Load(id)
+			if err != nil {
+				continue // deleted meanwhile
+			}
+			s.reply(p, r, []byte(id+"|"+token))
+			p.EndBatch()
+		}
+	}
+	s.reply(p, r, nil)
+}
+
+// mergeTokens stores the tokens of another server that are newer than those here.
+func (s *Service) mergeTokens(text string) {
+	for line := range strings.Lines(text) {
+		id, token, ok := strings.Cut(strings.TrimSpace(line), "|")
+		if !ok {
+			continue
+		}
+		c, err := s.manager.Trust.parseAccount(id, token)
+		if err != nil {
+			s.broker.Log().Warnf("Account [%s] of another server refused: %v", id, err)
+			continue
+		}
+		newer, err := s.dir.SaveIfNewer(id, token)
+		if err != nil {
+			s.broker.Log().Errorf("Save account [%s]: %v", id, err)
+			continue
+		}
+		if newer {
+			s.manager.applyToken(id, parsed{token, c})
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package operator
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/nats-io/jwt/v2"
+)
+
+// compileImports compiles the imports of an account. Those that are not allowed are left out
+// and listed in problems. until is when the first permission for the others expires, zero
+// for never. Manager.mu is held.
+func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.StreamImport, services []*core.ServiceImport, until time.Time, problems []error) {
+	for _, im := range a.claims.Imports {
+		from := m.accounts[im.Account]
+		if from == nil {
+			problems = append(problems, fmt.Errorf("import of %q: account %s is unknown", im.Subject, im.Account))
+			continue
+		}
+		remote, local := subjects(im)
+		if err := cmp.Or(m.checkLength(remote), m.checkLength(local)); err != nil {
+			problems = append(problems, fmt.Errorf("import of %.128q from %s: %w", remote, im.Account, err))
+			continue
+		}
+		x, ends, err := from.authorize(a.id, im, remote, now)
+		if err == nil && im.IsStream() {
+			var s *core.StreamImport
+			if s, err = core.NewStreamImport(from.core, remote, local, im.AllowTrace); err == nil {
+				streams = append(streams, s)
+			}
+		} else if err == nil {
+			var s *core.ServiceImport
+			if s, err = core.NewServiceImport(from.core, remote, local, im.Share, x); err == nil {
+				if m.formsCycle(a.core, s) {
+					err = errors.New("import forms a cycle")
+				} else {
+					services = append(services, s)
+				}
+			}
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("import of %q from %s: %w", remote, im.Account, err))
+			continue
+		}
+		if !ends.IsZero() && (until.IsZero() || ends.Before(until)) {
+			until = ends
+		}
+	}
+	return streams, services, until, problems
+}
+
+// subjects returns an import's subject in the exporting account and in its own.
+// The deprecated "to" is a prefix of streams, and of services the exporter's
+// subject.
+func subjects(im *jwt.Import) (remote, local string) {
+	remote, local = string(im.Subject), string(im.LocalSubject)
+	to := im.GetTo()
+	switch {
+	case to == "" || local != "":
+	case im.IsStream():
+		local = to + "." + remote
+	default:
+		remote, local = to, remote
+	}
+	return remote, local
+}
+
+// authorize returns the export that lets another account import a subject, and until when.
+// If several exports cover the subject, only the narrowest one counts.
+func (a *account) authorize(importer string, im *jwt.Import, remote string, now time.Time) (*core.Export, time.Time, error) {
+	if !subject.Valid(remote) {
+		return nil, time.Time{}, errors.New("invalid subject")
+	}
+	var e *export
+	for i := range a.exports {
+		x := &a.exports[i]
+		if x.claim.Type != im.Type || !subject.IsSubset(remote, x.core.Subject) {
+			continue
+		}
+		if e == nil || subject.Narrower(x.core.Subject, e.core.Subject) || x.core.Subject == e.core.Subject && x.claim.TokenReq {
+			e = x
+		}
+	}
+	if e == nil {
+		return nil, time.Time{}, errors.New("not exported")
+	}
+	if p := int(e.claim.AccountTokenPosition); p > 0 {
+		if tokens := strings.Split(remote, "."); p > len(tokens) || tokens[p-1] != importer {
+			return nil, time.Time{}, errors.New("not authorized: the account's key is not in its place")
+		}
+	}
+	if !e.claim.TokenReq {
+		return e.core, time.Time{}, nil
+	}
+	ends, err := a.checkActivation(importer, e.claim, im, remote, now)
+	if err != nil {
+		return nil, time.Time{}, err
+	}
+	return e.core, ends, nil
+}
+
+// checkActivation checks the token that an import of a private export needs: issued to this
+// account for this subject, signed by the exporter, neither expired nor revoked.
+func (a *account) checkActivation(importer string, e *jwt.Export, im *jwt.Import, remote string, now time.Time) (ends time.Time, err error) {
+	defer resolver.Guard(&err)
+	if im.Token == "" {
+		return ends, errors.New("not authorized: an activation token is required")
+	}
+	act, err := jwt.DecodeActivationClaims(im.Token)
+	if err != nil {
+		return ends, fmt.Errorf("activation token: %w", err)
+	}
+	ends = unix(act.Expires)
+	switch {
+	case act.Subject != importer:
+		err = errors.New("activation token is another account's")
+	case !a.hasSigningKey(act.Issuer, act.IssuerAccount):
+		err = errors.New("activation token is not signed by the exporter")
+	case act.ImportType != e.Type:
+		err = errors.New("activation token is for another type")
+	case !subject.Valid(string(act.ImportSubject)) || !subject.IsSubset(remote, string(act.ImportSubject)):
+		err = fmt.Errorf("activation token is for %q", act.ImportSubject)
+	case now.Before(unix(act.NotBefore)):
+		err = errors.New("activation token is not yet valid")
+	case !ends.IsZero() && !now.Before(ends):
+		err = errors.New("activation token is expired")
+	case e.Revocations.IsRevoked(act.Subject, time.Unix(act.IssuedAt, 0)):
+		err = errors.New("activation token is revoked")
+	}
+	return ends, err
+}
+
+// formsCycle reports whether a request through a service import could come back to it
+// through the imports in use. An account may import its own service, which only gives that
+// another name.
+func (m *Manager) formsCycle(importer *core.Account, im *core.ServiceImport) bool {
+	if im.From == importer {
+		return false
+	}
+	seen := make(map[*core.ServiceImport]bool)
+	var reaches func(acc *core.Account, subj string) bool
+	reaches = func(acc *core.Account, subj string) bool {
+		if acc == importer && subject.Overlaps(subj, im.Local) {
+			return true
+		}
+		at := m.accounts[acc.Name()]
+		if at == nil {
+			return false
+		}
+		for _, next := range at.services {
+			if !seen[next] && subject.Overlaps(subj, next.Local) {
+				seen[next] = true
+				if reaches(next.From, next.Subject) {
+					return true
+				}
+			}
+		}
+		return false
+	}
+	return reaches(im.From, im.Subject)
+}

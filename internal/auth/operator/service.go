@@ -1,0 +1,304 @@
+package operator
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/base/queue"
+)
+
+// Service is the side of the system account by which JWTs are pushed to this
+// server and spread between servers. One goroutine owns its publisher and does
+// the work; handlers only queue it.
+type Service struct {
+	broker  *core.Broker
+	account *core.Account // the system account
+	manager *Manager
+	dir     *resolver.Dir // nil where tokens are not kept in files
+	every   time.Duration // between comparisons with other servers; 0 for none
+	forgets bool          // pushes are refused
+	gateway string
+
+	inbox   string // prefix of reply subjects of this server's own requests
+	jobs    *queue.Queue[func(p *core.Publisher)]
+	stop    chan struct{}
+	done    chan struct{}
+	started atomic.Bool
+	nextID  atomic.Uint64
+
+	mu      sync.Mutex // guards the fields below
+	subs    []*core.Subscription
+	waiting map[string]chan string // tokens asked for, by reply subject
+}
+
+// ServiceConfig is what a service needs to know.
+type ServiceConfig struct {
+	Broker  *core.Broker
+	Account *core.Account // the system account
+	Manager *Manager      // whose accounts are pushed
+	Dir     *resolver.Dir // nil where tokens are not kept in files
+	Every   time.Duration // between comparisons with other servers; 0 for none
+	// Forgets is set if a pushed token would be lost at the next start, which would let
+	// revoked users in again. Pushes are refused then.
+	Forgets bool
+	// Gateway is the name of this server's cluster if it has gateways, else empty.
+	Gateway string
+}
+
+// maxJobs bounds the requests that wait. Those beyond have no answer.
+const maxJobs = 4096
+
+// NewService makes a service.
+func NewService(c ServiceConfig) *Service {
+	return &Service{
+		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, every: c.Every, forgets: c.Forgets, gateway: c.Gateway,
+		inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
+		jobs:  queue.New[func(p *core.Publisher)](maxJobs), stop: make(chan struct{}), done: make(chan struct{}),
+		waiting: make(map[string]chan string),
+	}
+}
+
+// claimsRequest is a copy of a request.
+type claimsRequest struct {
+	account, reply string
+	payload        []byte
+}
+
+// The beginnings of the subjects that name an account.
+const (
+	accountPrefix    = "$SYS.REQ.ACCOUNT."
+	oldAccountPrefix = "$SYS.ACCOUNT."
+)
+
+// Start subscribes to the subjects of the service. [A-23]
+func (s *Service) Start() error {
+	for _, subject := range []string{accountPrefix + "*.CLAIMS.UPDATE", oldAccountPrefix + "*.CLAIMS.UPDATE", "$SYS.REQ.CLAIMS.UPDATE"} {
+		if err := s.subscribe(subject, "", s.handleUpdate); err != nil {
+			return err
+		}
+	}
+	if err := s.subscribe(accountPrefix+"*.CLAIMS.LOOKUP", "", s.handleLookup); err != nil {
+		return err
+	}
+	if s.dir != nil {
+		if err := s.startDir(); err != nil {
+			return err
+		}
+	}
+	sub, err := s.account.Handle(s.inbox+">", "", s.handleReply)
+	if err != nil {
+		return fmt.Errorf("replies of claims: %w", err)
+	}
+	s.addHandler(sub)
+	s.started.Store(true)
+	s.broker.Go("claims", s.loop)
+	return nil
+}
+
+// startDir subscribes to the subjects that need a directory. [A-23]
+func (s *Service) startDir() error {
+	if err := s.subscribe("$SYS.REQ.CLAIMS.LIST", "", s.handleList); err != nil {
+		return err
+	}
+	if err := s.subscribe("$SYS.REQ.CLAIMS.DELETE", "", s.handleDelete); err != nil {
+		return err
+	}
+	if !s.dir.Full() {
+		return nil
+	}
+	if s.gateway != "" {
+		if err := s.subscribe(packClusters, "responder-"+s.gateway, s.sendAllTokens); err != nil {
+			return err
+		}
+	}
+	return s.subscribe("$SYS.REQ.CLAIMS.PACK", "responder", s.sendAllTokens)
+}
+
+// packClusters is CLAIMS.PACK with a queue group for each cluster. A single group is always served in the
+// requester's cluster, so a cluster that has missed a push would never get the token.
+const packClusters = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
+
+func (s *Service) subscribe(subject, group string, answer func(p *core.Publisher, r *claimsRequest)) error {
+	sub, err := s.account.Handle(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		if group != "" && bytes.HasPrefix(m.Reply, []byte(s.inbox)) {
+			return false // this server's own request, which is for others
+		}
+		r := &claimsRequest{account: accountToken(string(m.Subject)), reply: string(m.Reply), payload: bytes.Clone(m.Payload())}
+		return s.jobs.Push(func(p *core.Publisher) {
+			if err := p.Guard("claims request", subject, func() { answer(p, r) }); err != nil {
+				s.replyError(p, r, r.account, "request failed", err)
+			}
+		})
+	})
+	if err != nil {
+		return fmt.Errorf("claims service %q: %w", subject, err)
+	}
+	s.addHandler(sub)
+	return nil
+}
+
+// accountToken returns the account that a subject names, "" if it names none.
+func accountToken(subject string) string {
+	for _, prefix := range []string{accountPrefix, oldAccountPrefix} {
+		if rest, ok := strings.CutPrefix(subject, prefix); ok {
+			id, _, _ := strings.Cut(rest, ".")
+			return id
+		}
+	}
+	return ""
+}
+
+func (s *Service) addHandler(sub *core.Subscription) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.subs = append(s.subs, sub)
+}
+
+// Stop ends the service.
+func (s *Service) Stop() {
+	if !s.started.Swap(false) {
+		return
+	}
+	close(s.stop)
+	<-s.done
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, sub := range s.subs {
+		s.account.Unhandle(sub)
+	}
+	s.subs = nil
+}
+
+// loop does the queued work, and compares the tokens with other servers at times.
+func (s *Service) loop() {
+	defer close(s.done)
+	p := s.broker.NewPublisher(core.KindSystem)
+	var due <-chan time.Time
+	if s.dir != nil && s.dir.Full() && s.every > 0 {
+		t := time.NewTicker(s.every)
+		defer t.Stop()
+		due = t.C
+	}
+	var batch []func(p *core.Publisher)
+	for {
+		select {
+		case <-s.jobs.Ready():
+		case <-due:
+			s.compareTokens(p)
+		case <-s.stop:
+			return
+		}
+		batch = s.jobs.PopAll(batch[:0])
+		for _, do := range batch {
+			do(p)
+			p.EndBatch()
+		}
+		clear(batch)
+		p.EndBatch()
+	}
+}
+
+// compareTokens asks other servers for the tokens that this one lacks.
+func (s *Service) compareTokens(p *core.Publisher) {
+	hash := s.dir.Hash()
+	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
+	if s.gateway != "" {
+		p.PublishInternalFor(core.IntentServer, s.account, []byte(packClusters), []byte(s.inbox+"pack"), nil, hash[:])
+	}
+}
+
+// handleReply takes answers to this server's own requests.
+func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	if len(m.Payload()) == 0 {
+		return true // the account is unknown there, or no more tokens follow
+	}
+	subject, text := string(m.Subject), string(m.Payload())
+	if subject == s.inbox+"pack" {
+		return s.jobs.Push(func(*core.Publisher) { s.mergeTokens(text) })
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ch := s.waiting[subject]; ch != nil {
+		select {
+		case ch <- text:
+		default: // the first answer is enough
+		}
+	}
+	return true
+}
+
+// RequestToken asks all servers for an account's token. It runs on any goroutine.
+func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
+	if !s.started.Load() {
+		return "", resolver.ErrUnknown
+	}
+	reply := s.inbox + fmt.Sprint(s.nextID.Add(1))
+	ch := make(chan string, 1)
+	s.mu.Lock()
+	s.waiting[reply] = ch
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.waiting, reply)
+	}()
+	p := s.broker.NewPublisher(core.KindSystem)
+	p.PublishInternalFor(core.IntentServer, s.account, []byte(accountPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
+	p.EndBatch()
+	select {
+	case token := <-ch:
+		return token, nil
+	case <-ctx.Done():
+		return "", errors.Join(resolver.ErrUnknown, ctx.Err())
+	case <-s.stop:
+		return "", resolver.ErrUnknown
+	}
+}
+
+// reply answers a request, if an answer is wanted.
+func (s *Service) reply(p *core.Publisher, r *claimsRequest, payload []byte) {
+	if r.reply != "" {
+		p.PublishInternal(s.account, []byte(r.reply), nil, nil, payload)
+	}
+}
+
+// replyJSON answers in the envelope of this server.
+func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, value any) {
+	server := json.RawMessage("{}")
+	if b := s.broker.Server(); b != nil {
+		server = b.AppendJSON(nil, s.broker.NextSeq(), time.Now())
+	}
+	text, err := json.Marshal(map[string]any{"server": server, key: value})
+	if err != nil {
+		s.broker.Log().Errorf("Encode answer about claims: %v", err)
+		return
+	}
+	s.reply(p, r, text)
+}
+
+// updated is the answer to a request that changed claims.
+type updated struct {
+	Account     string `json:"account,omitempty"`
+	Code        int    `json:"code"`
+	Message     string `json:"message,omitempty"`
+	Description string `json:"description,omitempty"`
+}
+
+func (s *Service) replyError(p *core.Publisher, r *claimsRequest, account, what string, err error) {
+	if account == "" {
+		s.broker.Log().Errorf("%s - %v", what, err)
+	} else {
+		s.broker.Log().Errorf("%s - %s - %v", what, account, err)
+	}
+	s.replyJSON(p, r, "error", updated{Account: account, Code: 500, Description: fmt.Sprintf("%s - %v", what, err)})
+}

@@ -1,0 +1,30 @@
+package operator
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/midge-nats/midge/internal/auth/resolver"
+)
+
+// A manager that has no source yet says so, and answers from the store once it has one.
+func TestManagerBeforeOpen(t *testing.T) {
+	m := New(Config{})
+	defer m.Stop()
+	_, stored := m.StoredToken("A")
+	_, found := m.findToken(t.Context(), "A")
+	for _, err := range []error{stored, found, m.saveToken("A", "token")} {
+		if !errors.Is(err, ErrNotOpen) {
+			t.Errorf("before Open: %v", err)
+		}
+	}
+	m.Open(Source{Store: emptyStore{}})
+	if _, err := m.findToken(t.Context(), "A"); !errors.Is(err, resolver.ErrUnknown) {
+		t.Errorf("after Open: %v", err)
+	}
+}
+
+type emptyStore struct{}
+
+func (emptyStore) Load(string) (string, error) { return "", resolver.ErrUnknown }
+func (emptyStore) Save(string, string) error   { return nil }

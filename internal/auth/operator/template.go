@@ -1,0 +1,129 @@
+package operator
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/nats-io/jwt/v2"
+)
+
+// template replaces the placeholders in the permissions of a scoped signing key by the values
+// of one user. [accounts.md 10]
+type template struct {
+	user    *jwt.UserClaims
+	account *jwt.AccountClaims
+}
+
+// maxExpanded bounds the subjects that one template may give: tags with several values
+// multiply.
+const maxExpanded = 4096
+
+var (
+	braces = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{([^{}]*)\}\}`) })
+	call   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\s*([a-z-]+)\(\s*([^()]*?)\s*\)\s*$`) })
+)
+
+// permissions fills in all subjects. An allowed subject with an undefined value is dropped,
+// and if none is left everything is denied. In a denied subject an undefined value is an
+// error, which refuses the user.
+func (t *template) permissions(p *jwt.Permissions) (jwt.Permissions, error) {
+	out := jwt.Permissions{Resp: p.Resp}
+	for _, pair := range []struct{ from, to *jwt.Permission }{{&p.Pub, &out.Pub}, {&p.Sub, &out.Sub}} {
+		for _, s := range pair.from.Allow {
+			filled, err := t.fill(s)
+			if err != nil {
+				return out, err
+			}
+			pair.to.Allow = append(pair.to.Allow, filled...)
+		}
+		for _, s := range pair.from.Deny {
+			filled, err := t.fill(s)
+			if err != nil {
+				return out, err
+			}
+			if len(filled) == 0 {
+				return out, fmt.Errorf("template %q of a denied subject is not defined", s)
+			}
+			pair.to.Deny = append(pair.to.Deny, filled...)
+		}
+		if len(pair.from.Allow) > 0 && len(pair.to.Allow) == 0 {
+			pair.to.Deny = append(pair.to.Deny, ">")
+		}
+	}
+	return out, nil
+}
+
+// fill returns the subjects that an entry gives, none if a value in it is undefined. A value
+// with a wildcard is an error, so that a user's name or tag cannot widen its permissions.
+func (t *template) fill(entry string) ([]string, error) {
+	at := braces().FindStringSubmatchIndex(entry)
+	if at == nil {
+		return []string{entry}, nil
+	}
+	values, err := t.values(entry[at[2]:at[3]])
+	if err != nil {
+		return nil, err
+	}
+	rest, err := t.fill(entry[at[1]:])
+	if err != nil {
+		return nil, err
+	}
+	if len(values)*len(rest) > maxExpanded {
+		return nil, fmt.Errorf("template %q has more than %d values", entry, maxExpanded)
+	}
+	var list []string
+	for _, v := range values {
+		if v == "" || !subject.ValidLiteral(v) || strings.ContainsAny(v, " \t") {
+			return nil, fmt.Errorf("template %q: value %q is not fit for a subject", entry, v)
+		}
+		for _, r := range rest {
+			list = append(list, entry[:at[0]]+v+r)
+		}
+	}
+	return list, nil
+}
+
+// values returns the values of a placeholder.
+func (t *template) values(text string) ([]string, error) {
+	f := call().FindStringSubmatch(strings.ToLower(text))
+	if f == nil {
+		return nil, fmt.Errorf("template operation in %q is not defined", text)
+	}
+	name, arg := f[1], f[2]
+	switch {
+	case name == "name" && arg == "":
+		return valueList(t.user.Name), nil
+	case name == "subject" && arg == "":
+		return valueList(t.user.Subject), nil
+	case name == "account-name" && arg == "":
+		return valueList(t.account.Name), nil
+	case name == "account-subject" && arg == "":
+		return valueList(accountOf(t.user)), nil
+	case name == "tag" && arg != "":
+		return tagged(t.user.Tags, arg), nil
+	case name == "account-tag" && arg != "":
+		return tagged(t.account.Tags, arg), nil
+	}
+	return nil, fmt.Errorf("template operation in %q is not defined", text)
+}
+
+func valueList(v string) []string {
+	if v == "" {
+		return nil
+	}
+	return []string{v}
+}
+
+// tagged returns the values of a tag, which is written key:value.
+func tagged(tags jwt.TagList, key string) []string {
+	var list []string
+	for _, t := range tags {
+		if k, v, ok := strings.Cut(t, ":"); ok && strings.EqualFold(k, key) {
+			list = append(list, v)
+		}
+	}
+	return list
+}

@@ -1,0 +1,226 @@
+package operator
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+)
+
+// User is the user that a connection was admitted as. It is the Source of the connection's
+// grant, so that the user can be checked again when the account changes.
+type User struct {
+	Claims *jwt.UserClaims
+	Token  string   // that the claims were in; empty if an authorization service made them
+	by     *account // the state of the account that admitted it
+}
+
+// decodeUser reads a user's token and checks its signature, its form and its
+// times, not who signed it.
+func decodeUser(token string) (c *jwt.UserClaims, err error) {
+	defer resolver.Guard(&err)
+	if c, err = jwt.DecodeUserClaims(token); err != nil {
+		return nil, fmt.Errorf("User JWT not valid: %w", err)
+	}
+	if !nkeys.IsValidPublicUserKey(c.Subject) {
+		return nil, errors.New("User JWT not valid: subject is not a user public key")
+	}
+	vr := jwt.CreateValidationResults()
+	c.Validate(vr)
+	if vr.IsBlocking(true) {
+		return nil, fmt.Errorf("User JWT not valid: %s", issues(vr))
+	}
+	return c, nil
+}
+
+// accountOf returns the account that a user says it belongs to.
+func accountOf(c *jwt.UserClaims) string {
+	if c.IssuerAccount != "" {
+		return c.IssuerAccount
+	}
+	return c.Issuer
+}
+
+// admit checks a user against its account, in the order of accounts.md 10, and returns the
+// user's grant. The caller checks the signature of the nonce.
+func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, error) {
+	limits, err := a.permissionsOf(u.Claims)
+	if err != nil {
+		return nil, err
+	}
+	expires := unix(u.Claims.Expires)
+	switch {
+	case a.expired(now):
+		return nil, errors.New("account is expired")
+	case !expires.IsZero() && !now.Before(expires): // the library lets the last second pass
+		return nil, errExpired
+	case limits.BearerToken && a.claims.Limits.DisallowBearer:
+		return nil, errors.New("account does not allow bearer tokens")
+	case !typeAllowed(limits.AllowedConnectionTypes, c):
+		return nil, errors.New("connection type not allowed")
+	case a.revoked(u.Claims):
+		return nil, errRevoked
+	case !sourceAllowed(limits.Src, c):
+		return nil, errors.New("user is not allowed from this address")
+	}
+	until, ok := window(&limits.UserLimits, now)
+	if !ok {
+		return nil, errors.New("user is not allowed at this time")
+	}
+	p, err := a.permissions(limits)
+	if err != nil {
+		return nil, err
+	}
+	if expires.IsZero() || !until.IsZero() && until.Before(expires) {
+		expires = until
+	}
+	shown := &core.UserToken{Issuer: u.Claims.Issuer, Tags: u.Claims.Tags}
+	if !limits.BearerToken && !u.Claims.BearerToken { // a bearer token alone lets its reader in
+		shown.JWT = u.Token
+	}
+	return &core.Grant{
+		Account: a.core, User: u.Claims.Subject, UserName: u.Claims.Name, Permissions: p, Configured: true, Source: u, ProxyRequired: limits.ProxyRequired,
+		Token:   shown,
+		Limits:  core.UserLimits{Subscriptions: int(limits.Subs), PayloadBytes: limits.Payload},
+		Expires: expires,
+	}, nil
+}
+
+// GrantFor returns the grant of an authorization service's user in a configured account. The
+// caller checks who signed the claims.
+func GrantFor(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
+	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
+	return a.admit(c, u, now)
+}
+
+// errExpired is the error for a user's token that has expired.
+var errExpired = errors.New("User JWT not valid: claim is expired")
+
+// errRevoked is the error for a user's token that the account has revoked.
+var errRevoked = errors.New("user is revoked")
+
+// revoked reports whether the account has withdrawn the user's token.
+func (a *account) revoked(c *jwt.UserClaims) bool {
+	return a.claims.Revocations.IsRevoked(c.Subject, time.Unix(c.IssuedAt, 0))
+}
+
+// errIssuer refuses a user whose token was signed by a key that is not, or no longer, one of
+// the account's.
+var errIssuer = errors.New("User JWT issuer is not known")
+
+// permissionsOf returns a user's permissions and limits: its own, or those of the scoped signing key
+// that signed the token.
+func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, error) {
+	if !a.hasSigningKey(c.Issuer, c.IssuerAccount) {
+		return nil, errIssuer
+	}
+	scope, ok := a.claims.SigningKeys.GetScope(c.Issuer)
+	if !ok || scope == nil || c.Issuer == a.id {
+		return &c.UserPermissionLimits, nil
+	}
+	if err := scope.ValidateScopedSigner(c); err != nil {
+		return nil, fmt.Errorf("User JWT is not valid: %w", err)
+	}
+	us, ok := scope.(*jwt.UserScope)
+	if !ok {
+		return nil, fmt.Errorf("signing key of unknown scope %T", scope)
+	}
+	limits := us.Template
+	var err error
+	limits.Permissions, err = (&template{user: c, account: a.claims}).permissions(&us.Template.Permissions)
+	return &limits, err
+}
+
+// permissions compiles a user's permissions, or the account's default ones if the user has
+// none. If the account has an authorization service, only this server may send requests to
+// it. [ADR-26]
+func (a *account) permissions(l *jwt.UserPermissionLimits) (*access.Permissions, error) {
+	r := rules(&l.Permissions)
+	if hasNoRules(r) {
+		r = a.defaults
+	}
+	if a.claims.Authorization.IsEnabled() {
+		r.PublishDeny = append(slices.Clip(r.PublishDeny), auth.CalloutSubject)
+	}
+	if hasNoRules(r) {
+		return nil, nil
+	}
+	p, err := access.NewPermissions(r)
+	if err != nil {
+		return nil, fmt.Errorf("permissions: %w", err)
+	}
+	return p, nil
+}
+
+func hasNoRules(r access.Rules) bool {
+	return len(r.PublishAllow)+len(r.PublishDeny)+len(r.SubscribeAllow)+len(r.SubscribeDeny) == 0 && r.Responses == nil
+}
+
+func typeAllowed(types jwt.StringList, c *core.Conn) bool {
+	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
+		return strings.EqualFold(t, auth.ConnectionType(c))
+	})
+}
+
+// sourceAllowed reports whether the client comes from one of the networks. One
+// without an address comes from none.
+func sourceAllowed(networks jwt.CIDRList, c *core.Conn) bool {
+	if len(networks) == 0 {
+		return true
+	}
+	host, _ := c.RemoteHost()
+	ip := net.ParseIP(host)
+	return ip != nil && slices.ContainsFunc(networks, func(text string) bool {
+		_, n, err := net.ParseCIDR(text)
+		return err == nil && n.Contains(ip)
+	})
+}
+
+// clock is how times of day are written.
+const clock = "15:04:05"
+
+// window reports whether now is within one of the allowed times of day, and when that ends.
+// One that ends before it starts spans midnight.
+func window(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
+	if len(l.Times) == 0 {
+		return time.Time{}, true
+	}
+	zone := time.Local
+	if l.Locale != "" {
+		var err error
+		if zone, err = time.LoadLocation(l.Locale); err != nil {
+			return time.Time{}, false
+		}
+	}
+	now = now.In(zone)
+	at := func(text string, days int) (time.Time, bool) {
+		t, err := time.Parse(clock, text)
+		y, m, d := now.Date()
+		return time.Date(y, m, d+days, t.Hour(), t.Minute(), t.Second(), 0, zone), err == nil
+	}
+	for _, r := range l.Times {
+		for _, day := range []int{-1, 0} { // yesterday's may still last
+			start, ok1 := at(r.Start, day)
+			end, ok2 := at(r.End, day)
+			if !ok1 || !ok2 {
+				continue
+			}
+			if end.Before(start) {
+				end, _ = at(r.End, day+1)
+			}
+			if !now.Before(start) && now.Before(end) && end.After(until) {
+				until, ok = end, true
+			}
+		}
+	}
+	return until, ok
+}

@@ -1,0 +1,345 @@
+package resolver
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/internal/base/textfile"
+)
+
+// The names of files: of tokens, of deleted ones, and of those being written.
+const (
+	suffix        = ".jwt"
+	deletedSuffix = ".jwt.deleted"
+	tempPrefix    = ".writing-"
+)
+
+// Settings configure a directory of tokens.
+type Settings struct {
+	Dir string
+	// Cache drops tokens: the one used longest ago when there are more than
+	// Limit, and each when TTL has passed since it was saved. Otherwise a
+	// token over the limit is refused.
+	Cache bool
+	Limit int64         // tokens; 0 for any number
+	TTL   time.Duration // 0 for ever
+	// AllowDelete lets tokens be deleted: renamed, or removed if HardDelete.
+	AllowDelete, HardDelete bool
+}
+
+// Dir keeps tokens as files, <account>.jwt. What Save has returned from
+// survives a crash; a crash within it leaves the old token or the new one,
+// whole.
+type Dir struct {
+	set  Settings
+	step func(name string) error // between the steps of writing; a test's crash
+
+	mu      sync.Mutex // guards the fields below and the directory
+	entries map[string]*entry
+	hash    [sha256.Size]byte // of all tokens, exclusive or
+	uses    uint64
+}
+
+// entry describes one file.
+type entry struct {
+	hash  [sha256.Size]byte
+	iat   int64 // Unix seconds
+	saved time.Time
+	used  uint64 // when, as a count of uses
+}
+
+// ErrNoDelete is the error when the configuration does not allow deletion.
+var ErrNoDelete = errors.New("delete must be enabled in server config")
+
+// Open reads a directory, which is made if need be. Files that hold no token of the
+// account they are named after are left alone and listed in ignored.
+func Open(set Settings) (d *Dir, ignored []error, err error) {
+	d = &Dir{set: set, step: func(string) error { return nil }, entries: make(map[string]*entry)}
+	if err := os.MkdirAll(set.Dir, 0o755); err != nil {
+		return nil, nil, fmt.Errorf("jwt directory: %w", err)
+	}
+	files, err := os.ReadDir(set.Dir)
+	if err != nil {
+		return nil, nil, fmt.Errorf("jwt directory: %w", err)
+	}
+	for _, f := range files {
+		name := f.Name()
+		if d.unfinished(name) { // of a crash
+			if err := os.Remove(filepath.Join(set.Dir, name)); err != nil {
+				ignored = append(ignored, fmt.Errorf("jwt directory: %w", err))
+			}
+			continue
+		}
+		id, ok := strings.CutSuffix(name, suffix)
+		if !ok || !nkeys.IsValidPublicAccountKey(id) {
+			continue
+		}
+		if err := d.indexFile(id, f); err != nil {
+			ignored = append(ignored, fmt.Errorf("%s: %w", filepath.Join(set.Dir, name), err))
+		}
+	}
+	return d, ignored, nil
+}
+
+// unfinished reports whether a file was being written during a crash: by its name, and
+// because it is empty or holds the beginning of a token.
+func (d *Dir) unfinished(name string) bool {
+	number, ok := strings.CutPrefix(name, tempPrefix)
+	if !ok || number == "" || strings.Trim(number, "0123456789") != "" {
+		return false
+	}
+	b, err := os.ReadFile(filepath.Join(d.set.Dir, name))
+	return err == nil && (len(b) == 0 || bytes.HasPrefix(b, []byte("eyJ")))
+}
+
+// setAside renames a file, if it exists, to a name with a number.
+func (d *Dir) setAside(name string) error {
+	for n := 1; ; n++ {
+		to := fmt.Sprintf("%s.%d", name, n)
+		if _, err := os.Lstat(to); err == nil {
+			continue
+		}
+		if err := os.Rename(name, to); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("jwt directory: %w", err)
+		}
+		return nil
+	}
+}
+
+// indexFile adds an existing file to the index.
+func (d *Dir) indexFile(id string, f os.DirEntry) error {
+	info, err := f.Info()
+	if err != nil {
+		return err
+	}
+	token, err := d.read(id)
+	if err != nil {
+		return err
+	}
+	whose, iat, err := issued(token)
+	if err != nil {
+		return err
+	}
+	if whose != id {
+		return fmt.Errorf("holds the token of %s", whose)
+	}
+	d.indexToken(id, token, iat, info.ModTime())
+	return nil
+}
+
+// indexToken adds a token to the index, in place of an older one.
+func (d *Dir) indexToken(id, token string, iat int64, saved time.Time) {
+	d.removeFromIndex(id)
+	d.uses++
+	e := &entry{hash: sha256.Sum256([]byte(token)), iat: iat, saved: saved, used: d.uses}
+	d.entries[id] = e
+	d.updateDigest(e)
+}
+
+func (d *Dir) removeFromIndex(id string) {
+	if e := d.entries[id]; e != nil {
+		d.updateDigest(e)
+		delete(d.entries, id)
+	}
+}
+
+func (d *Dir) updateDigest(e *entry) {
+	for i := range d.hash {
+		d.hash[i] ^= e.hash[i]
+	}
+}
+
+func (d *Dir) path(id string) string { return filepath.Join(d.set.Dir, id+suffix) }
+
+// read returns an account's token, which people may have put there as their tools save it.
+func (d *Dir) read(id string) (string, error) {
+	b, err := textfile.ReadArmored(d.path(id))
+	if err != nil {
+		return "", err
+	}
+	token, err := jwt.ParseDecoratedJWT(b)
+	return strings.TrimSpace(token), err
+}
+
+// Load returns an account's token, or ErrUnknown.
+func (d *Dir) Load(id string) (string, error) {
+	if !nkeys.IsValidPublicAccountKey(id) { // it becomes a file name
+		return "", ErrUnknown
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e := d.entries[id]
+	if e == nil {
+		return "", ErrUnknown
+	}
+	if d.outlived(e) {
+		return "", errors.Join(ErrUnknown, d.remove(id, true))
+	}
+	d.uses++
+	e.used = d.uses
+	return d.read(id)
+}
+
+func (d *Dir) outlived(e *entry) bool {
+	return d.set.TTL > 0 && time.Since(e.saved) > d.set.TTL
+}
+
+// Save writes an account's token in the place of the one before.
+func (d *Dir) Save(id, token string) error {
+	_, err := d.save(id, token, func(int64, *entry) bool { return true })
+	return err
+}
+
+// SaveIfNewer writes a token unless the one that is there was signed later, and
+// reports whether it has. Of two that were signed within a second all servers
+// take the same.
+func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
+	return d.save(id, token, func(iat int64, e *entry) bool {
+		if iat != e.iat {
+			return iat > e.iat
+		}
+		hash := sha256.Sum256([]byte(token))
+		return bytes.Compare(hash[:], e.hash[:]) > 0
+	})
+}
+
+// Preload writes a configured token unless the one that is there was signed
+// later. Of two that were signed within a second the one that is there counts:
+// it was pushed after the server had started with the other.
+func (d *Dir) Preload(id, token string) error {
+	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.iat })
+	return err
+}
+
+// save writes a token that replaces says is to take the place of an entry.
+func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (bool, error) {
+	whose, iat, err := issued(token)
+	if err != nil {
+		return false, err
+	}
+	if whose != id {
+		return false, errors.New("subject does not match jwt content")
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e := d.entries[id]
+	switch {
+	case e != nil && e.hash == sha256.Sum256([]byte(token)):
+		e.saved = time.Now()
+		return false, nil
+	case e != nil && !replaces(iat, e):
+		return false, nil
+	case e == nil:
+		if err := d.makeRoom(); err != nil {
+			return false, err
+		}
+		// What is there under this name is no token of the account.
+		if err := d.setAside(d.path(id)); err != nil {
+			return false, err
+		}
+	}
+	if err := d.write(id, token); err != nil {
+		return false, err
+	}
+	d.indexToken(id, token, iat, time.Now())
+	return true, nil
+}
+
+// makeRoom keeps one more token within the limit.
+func (d *Dir) makeRoom() error {
+	if d.set.Limit <= 0 || int64(len(d.entries)) < d.set.Limit {
+		return nil
+	}
+	if !d.set.Cache {
+		return fmt.Errorf("jwt directory: limit of %d reached", d.set.Limit)
+	}
+	oldest := ""
+	for id, e := range d.entries {
+		if oldest == "" || e.used < d.entries[oldest].used {
+			oldest = id
+		}
+	}
+	return d.remove(oldest, true)
+}
+
+// remove takes a token away for good, or out of the way.
+func (d *Dir) remove(id string, hard bool) error {
+	var err error
+	if hard {
+		err = os.Remove(d.path(id))
+	} else {
+		deleted := filepath.Join(d.set.Dir, id+deletedSuffix)
+		if err := d.setAside(deleted); err != nil { // one that was deleted before
+			return err
+		}
+		err = os.Rename(d.path(id), deleted)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("jwt directory: %w", err)
+	}
+	d.removeFromIndex(id)
+	return d.syncDir()
+}
+
+// MayDelete returns ErrNoDelete unless tokens may be deleted.
+func (d *Dir) MayDelete() error {
+	if !d.set.AllowDelete {
+		return ErrNoDelete
+	}
+	return nil
+}
+
+// Delete removes tokens, if that is allowed. Unknown ones are gone already.
+func (d *Dir) Delete(ids []string) error {
+	if err := d.MayDelete(); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, id := range ids {
+		if d.entries[id] == nil {
+			continue
+		}
+		if err := d.remove(id, d.set.HardDelete); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// List returns the accounts that there are tokens of, sorted.
+func (d *Dir) List() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	ids := make([]string, 0, len(d.entries))
+	for id := range d.entries {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// Hash returns the exclusive or of the SHA-256 of all tokens: two directories with
+// the same one hold the same.
+func (d *Dir) Hash() [sha256.Size]byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.hash
+}
+
+// Full reports whether the directory is to hold the token of every account.
+func (d *Dir) Full() bool { return !d.set.Cache }
+
+// Path returns where the directory is.
+func (d *Dir) Path() string { return d.set.Dir }

@@ -1,0 +1,152 @@
+package revocation
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/internal/base/group"
+)
+
+// Limits of a request. [V-6]
+const (
+	maxResponseBytes = 64 << 10
+	maxHeaderBytes   = 16 << 10
+	maxRedirects     = 3
+	maxResponders    = 8
+)
+
+// errUnreachable marks a request that got no response, as opposed to an invalid one.
+var errUnreachable = errors.New("exhausted OCSP responders")
+
+// newClient returns the HTTP client for responders. Requests are too rare for idle
+// connections to be worth keeping.
+func newClient() *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeaderBytes},
+		CheckRedirect: func(next *http.Request, via []*http.Request) error {
+			switch {
+			case next.URL.Scheme != via[0].URL.Scheme:
+				return fmt.Errorf("redirect to scheme %q", next.URL.Scheme)
+			case len(via) > maxRedirects:
+				return errors.New("too many redirects")
+			}
+			return nil
+		},
+	}
+}
+
+// responders returns the http and https URLs of a list. [V-2]
+func responders(list []string) (urls []string) {
+	for _, text := range list {
+		if u, err := url.Parse(text); err == nil && (u.Scheme == "http" || u.Scheme == "https") && len(urls) < maxResponders {
+			urls = append(urls, text)
+		}
+	}
+	return urls
+}
+
+// query is a request for the status of one certificate.
+type query struct {
+	issued
+	urls    []string      // not empty
+	timeout time.Duration // for all of them together
+}
+
+// outcome is a verified response, or why there is none.
+type outcome struct {
+	response *response
+	err      error
+}
+
+// fetch returns the first verified response. It turns to the next responder when one
+// fails or has used its share of the timeout, but still accepts that one's response.
+func (m *Manager) fetch(q query) (*response, error) {
+	request, err := ocsp.CreateRequest(q.cert, q.issuer, nil)
+	if err != nil {
+		return nil, err
+	}
+	var requests group.Group
+	defer requests.Wait()
+	ctx, cancel := context.WithTimeout(m.ctx, q.timeout)
+	defer cancel()
+	outcomes := make(chan outcome, len(q.urls))
+	for started, failed := 0, 0; failed < len(q.urls); {
+		var shareUsed <-chan time.Time
+		if started < len(q.urls) {
+			responder := q.urls[started]
+			requests.Go("request", func() { outcomes <- m.ask(ctx, responder, request, q.issued) })
+			started++
+			shareUsed = time.After(q.timeout / time.Duration(len(q.urls)))
+		}
+		select {
+		case <-shareUsed:
+		case o := <-outcomes:
+			if o.err == nil {
+				return o.response, nil
+			}
+			failed++
+			if err == nil || errors.Is(err, errUnreachable) { // an invalid response weighs more
+				err = o.err
+			}
+		}
+	}
+	return nil, err
+}
+
+// ask sends a request to one responder: by GET, which HTTP caches can serve, and by POST
+// if the responder does not understand that. [RFC 6960 A.1]
+func (m *Manager) ask(ctx context.Context, responder string, request []byte, c issued) outcome {
+	encoded := url.QueryEscape(base64.StdEncoding.EncodeToString(request))
+	status, body, err := m.exchange(ctx, http.MethodGet, strings.TrimSuffix(responder, "/")+"/"+encoded, nil)
+	if status/100 == 4 && status != http.StatusTooManyRequests || status == http.StatusNotImplemented ||
+		bytes.Equal(body, ocsp.MalformedRequestErrorResponse) {
+		_, body, err = m.exchange(ctx, http.MethodPost, responder, request)
+	}
+	if err != nil {
+		return outcome{err: fmt.Errorf("%w: %w", errUnreachable, err)}
+	}
+	if len(body) > maxResponseBytes {
+		return outcome{err: fmt.Errorf("the OCSP response is larger than %d bytes", maxResponseBytes)}
+	}
+	r, err := c.verify(body)
+	return outcome{r, err}
+}
+
+// exchange makes one HTTP request, and reads at most one byte more than a response may have.
+func (m *Manager) exchange(ctx context.Context, method, target string, request []byte) (status int, body []byte, err error) {
+	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(request))
+	if err != nil {
+		return 0, nil, withoutURL(err)
+	}
+	if request != nil {
+		req.Header.Set("Content-Type", "application/ocsp-request")
+	}
+	resp, err := m.client.Do(req)
+	if err != nil {
+		return 0, nil, fmt.Errorf("%s: %w", req.URL.Host, withoutURL(err))
+	}
+	defer func() { _ = resp.Body.Close() }() // only read from
+	if resp.StatusCode != http.StatusOK {
+		return resp.StatusCode, nil, fmt.Errorf("bad OCSP responder http status: [%d]", resp.StatusCode)
+	}
+	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
+	return resp.StatusCode, bytes.Clone(body), err // the cache keeps it: drop the spare capacity
+}
+
+// withoutURL strips the URL from an error: a configured one may hold a secret.
+func withoutURL(err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		return e.Err
+	}
+	return err
+}

@@ -1,0 +1,200 @@
+package revocation
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/group"
+)
+
+// Logger is the part of the server's log that is used here.
+type Logger interface {
+	Noticef(format string, v ...any)
+	Warnf(format string, v ...any)
+	Errorf(format string, v ...any)
+}
+
+// Deps are what a Manager needs of its server. The functions must not block.
+type Deps struct {
+	Log        Logger
+	Goroutines *group.Group
+	// Invalid is called for each certificate in a peer's chains that is not good, Rejected
+	// for each connection that is refused. [V-4]
+	Invalid  func(peer, link *x509.Certificate, reason string)
+	Rejected func(kind string, peer *x509.Certificate, reason string)
+	// Revoked is called when the server has to stop because its certificate is revoked.
+	Revoked func(error)
+}
+
+// Manager does a server's OCSP. Prepare, Fetch, Apply and Start must not be called
+// concurrently.
+type Manager struct {
+	// Immutable after construction.
+	deps   Deps
+	ctx    context.Context // ends with Stop
+	cancel context.CancelFunc
+	client *http.Client
+	peers  *cache        // responses about other certificates
+	own    *cache        // staples, for a start while the responder is down
+	wake   chan struct{} // tells run of a new plan
+
+	plan         atomic.Pointer[Plan]
+	running      sync.Once
+	hits, misses atomic.Int64 // of peers
+
+	// Guarded by mu.
+	mu       sync.Mutex
+	flights  map[flightKey]*flight
+	timedOut map[fingerprint]bool // the last request for the certificate did
+}
+
+// New returns a manager for valid options, which it changes as Prepare does. It opens
+// nothing before Start.
+func New(deps Deps, o *conf.Options) (*Manager, error) {
+	m := &Manager{
+		deps: deps, client: newClient(), peers: newCache(deps.Log), own: newCache(deps.Log), wake: make(chan struct{}, 1),
+		flights: make(map[flightKey]*flight), timedOut: make(map[fingerprint]bool),
+	}
+	m.plan.Store(new(Plan))
+	p, err := m.Prepare(o)
+	if err != nil {
+		return nil, err
+	}
+	m.plan.Store(p)
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	return m, nil
+}
+
+// Start reads the caches and gets the first staples. It has to return before a listener opens.
+func (m *Manager) Start() error {
+	p := m.plan.Load()
+	m.own.configure(p.ownCache)
+	if err := m.fetchStaples(p, new(Plan)); err != nil {
+		return err
+	}
+	m.Apply(p)
+	return nil
+}
+
+// Fetch gets the staples that a reload adds. An error means that the plan must not be applied.
+func (m *Manager) Fetch(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
+
+// fetchStaples leaves out what the old plan has on the same terms, so that an outage of
+// the responder does not block unrelated reloads.
+func (m *Manager) fetchStaples(p, old *Plan) error {
+	for key, s := range p.staples {
+		unchanged := old.staples[key] == s && old.mode == p.mode && old.required == p.required
+		if r := s.latest(); unchanged || r.fresh(stapleWindow) && !r.revoked() {
+			continue
+		}
+		err := m.renew(s)
+		if s.latest().revoked() {
+			err = s.revokedError()
+		}
+		switch {
+		case err == nil:
+		case p.endsOnRevocation(), p.required && !errors.Is(err, ErrRevoked):
+			return err
+		default:
+			m.deps.Log.Errorf("%v", err)
+		}
+	}
+	return nil
+}
+
+// Apply makes a plan the current one.
+func (m *Manager) Apply(p *Plan) {
+	m.plan.Store(p)
+	m.peers.configure(p.peerCache)
+	m.own.configure(p.ownCache)
+	for _, w := range p.warnings {
+		m.deps.Log.Warnf("%v", w)
+	}
+	for _, kind := range []string{Client, Router, Gateway, Leafnode} {
+		if p.stapling[kind] {
+			m.deps.Log.Noticef("OCSP Stapling enabled for %s connections", kind)
+		}
+	}
+	if p.peers {
+		cacheType := conf.OCSPCacheLocal
+		if p.peerCache.off {
+			cacheType = conf.OCSPCacheNone
+		}
+		m.deps.Log.Noticef("OCSP peer cache online, type [%s]", cacheType)
+	}
+	if p.peers || len(p.staples) > 0 {
+		m.running.Do(func() { m.deps.Goroutines.Go("ocsp", m.run) })
+	}
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run renews staples and saves the caches until Stop.
+func (m *Manager) run() {
+	saved := time.Now()
+	for {
+		p := m.plan.Load()
+		m.renewDue(p)
+		m.own.save()
+		if time.Since(saved) >= p.saveInterval {
+			m.peers.save()
+			saved = time.Now()
+		}
+		wait := p.saveInterval - time.Since(saved)
+		for _, s := range p.staples {
+			wait = min(wait, s.untilDue())
+		}
+		select {
+		case <-time.After(wait):
+		case <-m.wake:
+		case <-m.ctx.Done():
+			m.peers.save()
+			return
+		}
+	}
+}
+
+// renewDue renews the staples whose time has come.
+func (m *Manager) renewDue(p *Plan) {
+	for key, s := range p.staples {
+		if s.untilDue() > 0 {
+			continue
+		}
+		err := m.renew(s)
+		switch now := m.plan.Load(); {
+		case err == nil, m.ctx.Err() != nil, now.staples[key] != s: // or a reload has replaced it meanwhile
+		case errors.Is(err, ErrRevoked) && now.endsOnRevocation():
+			m.deps.Revoked(err)
+		default:
+			m.deps.Log.Errorf("%v", err)
+		}
+	}
+}
+
+// Stop cancels all requests. The caches are saved before the manager's goroutines end.
+func (m *Manager) Stop() { m.cancel() }
+
+// CacheStats are the counters of the peer cache.
+type CacheStats struct {
+	Hits, Misses           int64
+	Good, Revoked, Unknown int64 // responses
+}
+
+// CacheStats returns the counters of the peer cache, and whether it is in use.
+func (m *Manager) CacheStats() (CacheStats, bool) {
+	if p := m.plan.Load(); !p.peers || p.peerCache.off {
+		return CacheStats{}, false
+	}
+	n := m.peers.count()
+	return CacheStats{m.hits.Load(), m.misses.Load(), n[ocsp.Good], n[ocsp.Revoked], n[ocsp.Unknown]}, true
+}

@@ -1,0 +1,175 @@
+// Package textfile reads text as people, editors and shells save it: with a
+// byte-order mark, or in UTF-16 as Windows does. What is in another encoding is
+// refused with its place, since nobody can tell what its letters were meant to be.
+package textfile
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/midge-nats/midge/internal/base/redact"
+)
+
+// EncodingError is where a text stops being UTF-8.
+type EncodingError struct {
+	Line, Column int // from 1; the column counts bytes
+	Byte         byte
+}
+
+// Error implements error.
+func (e *EncodingError) Error() string {
+	return fmt.Sprintf("line %d, column %d: byte 0x%X is not UTF-8: the file was saved in another encoding, such as Latin-1 or Windows-1252; save it as UTF-8",
+		e.Line, e.Column, e.Byte)
+}
+
+var (
+	errUTF32 = errors.New("the file was saved as UTF-32; save it as UTF-8")
+	errUTF16 = errors.New("the file was saved as UTF-16 and is cut off or damaged; save it as UTF-8")
+)
+
+// The marks with which files begin.
+var (
+	markUTF8    = []byte{0xEF, 0xBB, 0xBF}
+	markUTF16LE = []byte{0xFF, 0xFE}
+	markUTF16BE = []byte{0xFE, 0xFF}
+	markUTF32LE = []byte{0xFF, 0xFE, 0, 0}
+	markUTF32BE = []byte{0, 0, 0xFE, 0xFF}
+)
+
+// maxArmored is the most that a file of certificates, keys or tokens may hold: a
+// bundle of all authorities that browsers trust has 300 kB.
+const maxArmored = 64 << 20
+
+// ReadArmored returns what a file of certificates, keys or tokens holds, for the
+// decoders of those. They look for ASCII between lines of dashes, so comments beside
+// it may be in any encoding.
+func ReadArmored(name string) ([]byte, error) {
+	raw, err := readAll(name, maxArmored)
+	if err != nil {
+		return nil, err
+	}
+	text := raw
+	if decoded, err := Decode(raw); err == nil {
+		text = []byte(decoded)
+	}
+	if !bytes.Contains(text, []byte("\n")) { // the line ends of very old computers
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	return text, nil
+}
+
+// KeyPair reads a certificate and its key as [tls.LoadX509KeyPair] does.
+func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := ReadArmored(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := ReadArmored(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
+func readAll(name string, limit int64) ([]byte, error) {
+	f, err := open(name)
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		e.Path = redact.Keys(e.Path) // a key is sometimes given in place of its file's name
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // nothing was written
+	raw, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(raw)) > limit {
+		return nil, fmt.Errorf("%s: file is larger than %d bytes", name, limit)
+	}
+	return raw, nil
+}
+
+// Read returns the text of a file of at most limit bytes.
+func Read(name string, limit int64) (string, error) {
+	raw, err := readAll(name, limit)
+	if err != nil {
+		return "", err
+	}
+	text, err := Decode(raw)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", name, err)
+	}
+	return text, nil
+}
+
+// Decode returns the text that raw holds, without its byte-order mark.
+func Decode(raw []byte) (string, error) {
+	switch {
+	case bytes.HasPrefix(raw, markUTF32LE), bytes.HasPrefix(raw, markUTF32BE):
+		return "", errUTF32
+	case bytes.HasPrefix(raw, markUTF16LE):
+		return decodeUTF16(raw[2:], binary.LittleEndian)
+	case bytes.HasPrefix(raw, markUTF16BE):
+		return decodeUTF16(raw[2:], binary.BigEndian)
+	case len(raw) > 3 && raw[0] != 0 && raw[1] == 0 && raw[3] == 0: // no mark, but no text begins so
+		return decodeUTF16(raw, binary.LittleEndian)
+	case len(raw) > 3 && raw[0] == 0 && raw[1] != 0 && raw[2] == 0:
+		return decodeUTF16(raw, binary.BigEndian)
+	}
+	raw = bytes.TrimPrefix(raw, markUTF8)
+	if !utf8.Valid(raw) {
+		return "", locate(raw)
+	}
+	return string(raw), nil
+}
+
+func decodeUTF16(raw []byte, order binary.ByteOrder) (string, error) {
+	if len(raw)%2 != 0 {
+		return "", errUTF16
+	}
+	units := make([]uint16, len(raw)/2)
+	for i := range units {
+		units[i] = order.Uint16(raw[2*i:])
+	}
+	text := make([]byte, 0, len(units))
+	for i := 0; i < len(units); i++ {
+		r := rune(units[i])
+		if utf16.IsSurrogate(r) {
+			if i++; i == len(units) {
+				return "", errUTF16
+			}
+			if r = utf16.DecodeRune(r, rune(units[i])); r == utf8.RuneError {
+				return "", errUTF16
+			}
+		}
+		text = utf8.AppendRune(text, r)
+	}
+	return string(text), nil
+}
+
+// locate returns the place of the first byte that is no UTF-8.
+func locate(raw []byte) error {
+	e := &EncodingError{Line: 1, Column: 1}
+	for i := 0; i < len(raw); {
+		r, size := utf8.DecodeRune(raw[i:])
+		if r == utf8.RuneError && size == 1 {
+			e.Byte = raw[i]
+			return e
+		}
+		if r == '\n' {
+			e.Line, e.Column = e.Line+1, 1
+		} else {
+			e.Column += size
+		}
+		i += size
+	}
+	return errUTF16 // not reached: the caller found something
+}

@@ -1,0 +1,231 @@
+// Command testsum reads the output of go test -json. With -brief it reports each package as it
+// ends, and the tests that fail or are skipped, with their output. Without it, it prints how many
+// tests passed, failed and were skipped; a test that ran several times counts once.
+//
+//	go test -json ./... | go run ./internal/dev/testsum
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const module = "github.com/midge-nats/midge/"
+
+// deferredText is what test/harness says when make test skips a test that needs another program.
+const deferredText = "left to another target"
+
+// event is one line of go test -json.
+type event struct {
+	Action  string
+	Package string
+	Test    string
+	Output  string
+	Elapsed float64 // seconds
+}
+
+// outcome is how a test ended. Of several runs, the highest counts.
+type outcome int
+
+const (
+	deferred outcome = iota + 1
+	skipped
+	passed
+	failed
+)
+
+// sum is what came of the tests.
+type sum struct {
+	out      io.Writer
+	outcomes map[string]outcome  // by package and test
+	output   map[string][]string // by package and test
+	ran      map[string]int      // tests by package
+	broken   map[string]bool     // packages that failed
+	brief    bool
+}
+
+func newSum(out io.Writer, brief bool) *sum {
+	return &sum{
+		out: out, brief: brief,
+		outcomes: make(map[string]outcome), output: make(map[string][]string), ran: make(map[string]int), broken: make(map[string]bool),
+	}
+}
+
+func main() {
+	brief := flag.Bool("brief", false, "report packages, failures and skips as they come, without the counts")
+	complete := flag.Bool("complete", false, "fail each test that make test left to another target and that none ran")
+	flag.Usage = func() {
+		fmt.Fprintln(os.Stderr, "usage: testsum [-brief] [-complete] [FILE...]\n\nexample: go test -json ./... | testsum")
+		flag.PrintDefaults()
+	}
+	flag.Parse()
+	s := newSum(os.Stdout, *brief)
+	if err := s.readAll(flag.Args()); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(2)
+	}
+	if !*brief && !s.report(*complete) {
+		os.Exit(1)
+	}
+}
+
+// report prints the counts as the last line and reports whether no test failed.
+func (s *sum) report(complete bool) bool {
+	count := make(map[outcome]int)
+	for _, key := range slices.Sorted(maps.Keys(s.outcomes)) {
+		o := s.outcomes[key]
+		if o == failed {
+			fmt.Fprintf(s.out, "FAILED %s\n", key)
+		}
+		if o == deferred && complete {
+			fmt.Fprintf(s.out, "FAILED %s: no target ran it\n", key)
+			o = failed
+		}
+		count[o]++
+	}
+	if count[deferred] > 0 {
+		fmt.Fprintf(s.out, "%d skipped tests need other programs: make interop, make browser and make docker run them\n", count[deferred])
+	}
+	fmt.Fprintf(s.out, "%d passed, %d failed, %d skipped\n", count[passed], count[failed], count[skipped]+count[deferred])
+	return count[failed] == 0
+}
+
+// readAll takes the streams in files, standard input without any.
+func (s *sum) readAll(files []string) error {
+	if len(files) == 0 {
+		return s.read(os.Stdin)
+	}
+	for _, name := range files {
+		f, err := os.Open(name)
+		if err != nil {
+			return err
+		}
+		err = s.read(f)
+		f.Close() // it was only read
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// read takes one stream of events. Lines have no limit: what a test prints is
+// one.
+func (s *sum) read(r io.Reader) error {
+	lines := bufio.NewReader(r)
+	for {
+		line, err := lines.ReadBytes('\n')
+		if len(line) > 0 {
+			s.line(line)
+		}
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *sum) line(line []byte) {
+	var e event
+	if json.Unmarshal(line, &e) != nil {
+		s.printf("%s\n", bytes.TrimRight(line, "\n")) // from the go command itself
+		return
+	}
+	s.countEvent(e)
+}
+
+func (s *sum) countEvent(e event) {
+	e.Package = strings.TrimPrefix(e.Package, module)
+	key := e.Package + " " + e.Test
+	switch e.Action {
+	case "build-output":
+		s.printf("%s", e.Output)
+	case "output":
+		s.output[key] = append(s.output[key], e.Output)
+	case "pass", "skip", "fail":
+		if e.Test == "" {
+			s.endPackage(e, key)
+		} else {
+			s.endTest(e, key)
+		}
+		delete(s.output, key)
+	}
+}
+
+func (s *sum) endTest(e event, key string) {
+	o := passed
+	switch {
+	case e.Action == "fail":
+		o = failed
+		s.broken[e.Package] = true
+		s.showFailure(key)
+	case e.Action == "skip" && strings.Contains(strings.Join(s.output[key], ""), deferredText):
+		o = deferred
+	case e.Action == "skip":
+		o = skipped
+		s.printf("skip %s\n%s", key, strings.Join(ownLines(s.output[key]), ""))
+	}
+	if o >= passed {
+		s.ran[e.Package]++
+	}
+	s.outcomes[key] = max(s.outcomes[key], o)
+}
+
+func (s *sum) endPackage(e event, key string) {
+	if e.Action == "skip" {
+		return // it has no tests
+	}
+	word := "ok"
+	if e.Action == "fail" {
+		word = "FAIL"
+		// After a timeout or a crash, the reason is in the output of a test that never ended.
+		for _, unfinished := range slices.Sorted(maps.Keys(s.output)) {
+			if unfinished != key && strings.HasPrefix(unfinished, key) {
+				s.printf("unfinished %s\n%s", unfinished, strings.Join(s.output[unfinished], ""))
+			}
+		}
+		if !s.broken[e.Package] {
+			s.outcomes[key] = failed
+			s.showFailure(key)
+		}
+	}
+	s.printf("%-4s %-32s %5d tests %6.1f s\n", word, e.Package, s.ran[e.Package], e.Elapsed)
+}
+
+// printf prints progress, which only -brief shows.
+func (s *sum) printf(format string, args ...any) {
+	if s.brief {
+		fmt.Fprintf(s.out, format, args...)
+	}
+}
+
+// Output of more than longOutput lines ends with the last maxRepeated lines that the test itself wrote.
+const longOutput, maxRepeated = 20, 8
+
+// showFailure prints the output of a failed test, and its errors again if they may be buried under the
+// logs of its servers.
+func (s *sum) showFailure(key string) {
+	output := s.output[key]
+	s.printf("FAILED %s\n%s", key, strings.Join(output, ""))
+	if own := ownLines(output); len(output) > longOutput && len(own) > 0 {
+		s.printf("the test said:\n%s", strings.Join(own[max(len(own)-maxRepeated, 0):], ""))
+	}
+}
+
+var testLine = regexp.MustCompile(`^\s+\w+_test\.go:\d+: `)
+
+// ownLines returns the lines that a test logged itself.
+func ownLines(output []string) []string {
+	return slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !testLine.MatchString(line) })
+}

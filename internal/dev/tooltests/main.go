@@ -1,0 +1,113 @@
+// Command tooltests prints the arguments with which go test runs the tests that need other
+// programs: those that make test skips and make interop runs.
+//
+//	go test $(go run ./internal/dev/tooltests test/client test/jetstream)
+//
+// It follows names within the test files of a package, without types, so it may select too many. If it
+// selects too few, testsum -complete fails CI.
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// needTools are the functions of test/harness that need another program.
+var needTools = []string{"Tool", "Missing", "Peer", "StartPeer", "EachPeer", "StartReleased"}
+
+func main() {
+	var all, packages []string
+	for _, dir := range os.Args[1:] {
+		tests, err := findTests(dir)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "tooltests:", err)
+			os.Exit(1)
+		}
+		if len(tests) > 0 {
+			all, packages = append(all, tests...), append(packages, "./"+filepath.Clean(dir))
+		}
+	}
+	fmt.Fprintf(os.Stdout, "-run=^(%s)$ %s\n", strings.Join(all, "|"), strings.Join(packages, " "))
+}
+
+// findTests returns the tests in dir from which one of needTools can be reached.
+func findTests(dir string) ([]string, error) {
+	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	if err != nil {
+		return nil, err
+	}
+	users := make(map[string][]string)
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		addUsers(users, file)
+	}
+	reached := make(map[string]bool)
+	var visit func(name string)
+	visit = func(name string) {
+		for _, user := range users[name] {
+			if !reached[user] {
+				reached[user] = true
+				visit(user)
+			}
+		}
+	}
+	for _, name := range needTools {
+		visit("harness." + name)
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
+}
+
+// addUsers adds each declaration of a file to the users of the names that it mentions. Methods are
+// written ".name", and what test/harness exports "harness.Name".
+func addUsers(users map[string][]string, file *ast.File) {
+	add := func(user string, body ast.Node) {
+		for _, name := range mentions(body) {
+			users[name] = append(users[name], user)
+		}
+	}
+	ast.Inspect(file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncDecl:
+			if n.Recv != nil {
+				add("."+n.Name.Name, n)
+			} else {
+				add(n.Name.Name, n)
+			}
+		case *ast.ValueSpec:
+			for _, name := range n.Names {
+				add(name.Name, n)
+			}
+		default:
+			return true
+		}
+		return false
+	})
+}
+
+func mentions(body ast.Node) (names []string) {
+	ast.Inspect(body, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.Ident:
+			names = append(names, n.Name)
+		case *ast.SelectorExpr:
+			if x, ok := n.X.(*ast.Ident); ok && x.Name == "harness" {
+				names = append(names, "harness."+n.Sel.Name)
+			} else {
+				names = append(append(names, "."+n.Sel.Name), mentions(n.X)...)
+			}
+			return false
+		}
+		return true
+	})
+	return names
+}

@@ -1,0 +1,173 @@
+package explain_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+)
+
+const config = `
+accounts {
+  A {
+    mappings: { half: [ {destination: one, weight: 30%}, {destination: two, weight: 30%} ], "in.*": "out.$1" }
+    imports: [ { service: { account: B, subject: "b.*" }, to: "a.*" }, { service: { account: B, subject: "old.b" } } ]
+    exports: [ { stream: "news.*.*" } ]
+    users: [ { user: a, password: p }, { user: q, password: p, permissions: { subscribe: { allow: "out.> workers", deny: "out.x" } } },
+      { user: mute, password: p, permissions: { publish: { deny: "plain" }, subscribe: { deny: ">" } } } ]
+  }
+  B {
+    mappings: { "b.*": "c.$1" }
+    exports: [ { service: "b.*" }, { service: "old.b" }, { service: "c.*" } ]
+    imports: [ { service: { account: C, subject: "far.*" }, to: "c.*" }, { stream: { account: A, subject: "news.*.*" }, to: "got.$2.$1" } ]
+  }
+  C { exports: [ { service: "far.*" } ], users: [ { user: c, password: p } ] }
+}
+`
+
+func load(t *testing.T) *conf.Options {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "x.conf")
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o, _, err := conf.Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// told returns an answer in few words: verdict, rule, receivers.
+func told(a *explain.Answer) string {
+	text := []string{string(a.Verdict)}
+	if a.Rule != "" {
+		text = append(text, string(a.Rule))
+	}
+	for _, r := range a.Receivers {
+		text = append(text, fmt.Sprintf("%s:%s:%s", r.Account, r.Who, r.Subject))
+	}
+	return strings.Join(text, " ")
+}
+
+// A configuration tells who may get a message: behind mappings, each with its
+// share, through chains of service imports, and by stream imports. [A-15] [A-18]
+func TestConfiguration(t *testing.T) {
+	w := explain.New(load(t), nil, nil)
+	for subject, want := range map[string]string{
+		"plain":    "delivered if subscribed A:user a:plain",
+		"half":     "delivered if subscribed A:user a:one A:user a:two A:user a:half",
+		"in.1":     "delivered if subscribed A:user a:out.1 A:user q:out.1",
+		"in.x":     "delivered if subscribed A:user a:out.x",
+		"a.1":      "delivered if subscribed C:user c:far.1 A:user a:a.1",
+		"news.1.2": "delivered if subscribed A:user a:news.1.2",
+	} {
+		a, err := w.Ask(explain.Question{Subject: subject, User: "a"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := told(a); got != want {
+			t.Errorf("%s: %s, want %s", subject, got, want)
+		}
+	}
+	a, err := w.Ask(explain.Question{Subject: "news.1.2", User: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(a.Steps, func(s explain.Step) bool { return strings.Contains(s.Text, `"got.2.1"`) && s.At != "" }) {
+		t.Errorf("the stream's importer is not told of: %v", a.Steps)
+	}
+}
+
+// fakeInterest is what a server knows.
+type fakeInterest map[string]explain.Receiver // by "account subject"
+
+func (f fakeInterest) Receivers(account, subject string) (list []explain.Receiver) {
+	if r, ok := f[account+" "+subject]; ok {
+		list = append(list, r)
+	}
+	return list
+}
+
+func (f fakeInterest) Patterns(account string) (list []string) {
+	for k := range f {
+		if name, subject, _ := strings.Cut(k, " "); name == account {
+			list = append(list, subject)
+		}
+	}
+	return list
+}
+
+// On a running server the subscriptions decide; a request that has crossed is not taken
+// further by stream imports. [A-9]
+func TestRunningServer(t *testing.T) {
+	w := explain.New(load(t), nil, fakeInterest{
+		"A plain": {Account: "A", Who: "x", Subject: "plain"}, "C far.1": {Account: "C", Who: "y", Subject: "far.*"},
+		"C far.2": {Account: "D", Who: "z", Subject: "far.*"}, "A shy": {Account: "A", Who: "x", Subject: "shy", Refused: "denied"},
+	})
+	for subject, want := range map[string]string{
+		"plain": "delivered A:x:plain", "a.1": "delivered C:y:far.*", "a.2": "not delivered no interest",
+		"plane": "not delivered no interest", "shy": "not delivered permission A:x:shy",
+	} {
+		a, err := w.Ask(explain.Question{Subject: subject, Account: "A"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := told(a); got != want {
+			t.Errorf("%s: %s, want %s", subject, got, want)
+		}
+		if near := fmt.Sprint(a.Nearest); subject == "plane" && near != "[plain]" {
+			t.Errorf("nearest to %s: %s", subject, near)
+		}
+	}
+}
+
+// Who subscribes and is refused has a rule to name, and what a user may not publish to is no help to
+// it.
+func TestRulesOfUsers(t *testing.T) {
+	w := explain.New(load(t), nil, fakeInterest{
+		"A plain": {Account: "A", Who: "x", Subject: "plain"},
+		"A out.x": {Account: "A", Who: "client", User: "q", Queue: "workers", Refused: explain.MayNotReceive},
+		"A other": {Account: "A", Who: "client", User: "q", Refused: explain.MayNotReceive},
+	})
+	for subject, want := range map[string]string{
+		"out.x": `client subscribes to it, but its user may not receive this subject: denied by "out.x"`,
+		"other": `client subscribes to it, but its user may not receive this subject: only "out.> workers"`,
+	} {
+		a, err := w.Ask(explain.Question{Subject: subject, User: "a"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if a.Because.Text != want || !strings.Contains(a.Because.At, "x.conf:7:") {
+			t.Errorf("%s: %q at %q, want %q", subject, a.Because.Text, a.Because.At, want)
+		}
+	}
+	for user, want := range map[string]string{"a": "[plain]", "mute": "[]"} {
+		a, err := w.Ask(explain.Question{Subject: "plane", User: user})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if near := fmt.Sprint(a.Nearest); near != want {
+			t.Errorf("nearest to plane for %s: %s, want %s", user, near, want)
+		}
+	}
+}
+
+func (fakeInterest) Stream(_, subject string) string {
+	if subject == "leaderless.new" {
+		return "LEADERLESS"
+	}
+	return ""
+}
+
+func TestStreamWithoutLeader(t *testing.T) {
+	a, err := explain.New(new(conf.Options), nil, fakeInterest{}).Ask(explain.Question{Subject: "leaderless.new", Account: conf.GlobalAccount})
+	if err != nil || a.Verdict != explain.NotDelivered || a.Rule != explain.ByLeader || a.Because.Text != `stream "LEADERLESS" has its subject, but no leader` {
+		t.Errorf("got %+v, %v", a, err)
+	}
+}

@@ -1,0 +1,102 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// maxNearest bounds how many subjects are shown, and maxNames how many are
+// compared.
+const (
+	maxNearest = 3
+	maxNames   = 100_000
+)
+
+// suggestName returns a hint with the known name that is most similar to an unknown one, ""
+// if none is similar.
+func suggestName(name string, known []string) string {
+	best, bestCost := "", max(len(name)/2, 1)+1
+	for _, k := range known {
+		if c := conf.Distance(name, k, bestCost); c < bestCost {
+			best, bestCost = k, c
+		}
+	}
+	if best == "" {
+		return ""
+	}
+	return fmt.Sprintf(", did you mean %q?", best)
+}
+
+// nearest returns the subjects most similar to subj that have subscribers or imports, or
+// that are configured if subscriptions are not known. It leaves out those that the user
+// may not publish to.
+func (w *World) nearest(acc *conf.Account, u *user, subj string) []string {
+	type candidate struct {
+		pattern string
+		cost    int
+	}
+	var list []candidate
+	for i, p := range w.patterns(acc) {
+		if i == maxNames {
+			break
+		}
+		// Wildcards are similar to anything, so only the rest counts.
+		limit := max(len(strings.Trim(p, ".*>"))/2, 1) + 1
+		if cost := conf.Distance(subj, fillWildcards(p, subj), limit); cost < limit && !subject.Matches(subj, p) && u.mayPublish(fillWildcards(p, subj)) {
+			list = append(list, candidate{p, cost})
+		}
+	}
+	slices.SortFunc(list, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.cost, b.cost), cmp.Compare(a.pattern, b.pattern))
+	})
+	var names []string
+	for _, c := range slices.Compact(list) {
+		if len(names) < maxNearest {
+			names = append(names, c.pattern)
+		}
+	}
+	return names
+}
+
+func (w *World) patterns(acc *conf.Account) (list []string) {
+	for _, im := range acc.Imports {
+		if im.Service != "" {
+			list = append(list, im.LocalSubject())
+		}
+	}
+	if w.interest != nil {
+		return append(list, w.interest.Patterns(acc.Name)...)
+	}
+	for _, m := range acc.Mappings {
+		list = append(list, m.Source)
+	}
+	for _, u := range w.members(acc.Name) {
+		if p := u.permissions; p != nil && p.Subscribe != nil {
+			for _, entry := range p.Subscribe.Allow {
+				list = append(list, strings.Fields(entry)[0])
+			}
+		}
+	}
+	return list
+}
+
+// fillWildcards replaces a pattern's wildcards by the tokens of a subject, so that they do
+// not count as differences.
+func fillWildcards(pattern, subj string) string {
+	tokens, have := strings.Split(pattern, "."), strings.Split(subj, ".")
+	for i, t := range tokens {
+		switch {
+		case i >= len(have):
+		case t == "*":
+			tokens[i] = have[i]
+		case t == ">":
+			return strings.Join(append(tokens[:i:i], have[i:]...), ".")
+		}
+	}
+	return strings.Join(tokens, ".")
+}

@@ -1,0 +1,377 @@
+package explain
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// walk follows one message.
+type walk struct {
+	world  *World
+	user   *user // who publishes; nil for anybody of an account
+	answer *Answer
+	lost   *Step // a mapping that discards all of it
+	denied *Step // the missing permission for the subject after a mapping
+	passed bool  // it was published, under one subject at least
+
+	stream string // that has the subject of the message, "" for none
+}
+
+// maxCrossings bounds chains of imports, as a server does.
+const maxCrossings = 8
+
+func (k *walk) addStep(at conf.Pos, format string, v ...any) {
+	k.answer.Steps = append(k.answer.Steps, Step{fmt.Sprintf(format, v...), at.String()})
+}
+
+// refuse ends the walk.
+func (k *walk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
+	k.answer.Verdict, k.answer.Rule = NotDelivered, rule
+	k.answer.Because = &Step{fmt.Sprintf(format, v...), at.String()}
+}
+
+// withinLimits reports whether the message is not too large.
+func (k *walk) withinLimits(acc *conf.Account) bool {
+	size := k.answer.Size
+	if l := acc.Limits; l != nil && l.MaxPayload >= 0 && size > l.MaxPayload {
+		k.refuse(ByLimit, acc.Pos, "%d bytes are more than account %s may send: max_payload is %d", size, acc.Name, l.MaxPayload)
+		return false
+	}
+	if m := k.world.maxPayload; m > 0 && size > m {
+		k.refuse(ByLimit, conf.Pos{}, "%d bytes are more than the server takes: max_payload is %d", size, m)
+		return false
+	}
+	return true
+}
+
+// publish delivers the message if its user may publish to the subject after the
+// account's mapping: permissions apply to that one.
+func (k *walk) publish(acc *conf.Account, subj string, by []*conf.Import) {
+	if len(by) > 0 || k.permitted(subj) {
+		k.passed = true
+		k.deliverIn(acc, subj, by)
+	}
+}
+
+// permitted reports whether the user may publish to a subject.
+func (k *walk) permitted(subj string) bool {
+	u := k.user
+	if u == nil || u.permissions == nil {
+		return true
+	}
+	p := u.permissions.Publish
+	if p == nil {
+		p = &conf.SubjectPermission{}
+	}
+	deny := func(at conf.Pos, format string, v ...any) bool {
+		text := fmt.Sprintf("user %s may not publish to %q: ", u.name, subj) + fmt.Sprintf(format, v...)
+		k.denied = &Step{text, at.String()}
+		return false
+	}
+	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
+	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
+		return deny(firstPlace(p.DenyPos, u.at), "denied by %q", p.Deny[i])
+	}
+	i := slices.IndexFunc(p.Allow, covers)
+	switch {
+	case i >= 0:
+		k.addStep(firstPlace(p.AllowPos, u.at), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
+	case len(p.Allow) > 0:
+		return deny(firstPlace(p.AllowPos, u.at), "only to %s", quoted(p.Allow))
+	case u.permissions.Response != nil:
+		return deny(u.at, "only answer requests (allow_responses)")
+	}
+	return true
+}
+
+// mayPublish reports whether a user, nil for anybody, may publish to a subject, answers aside.
+func (u *user) mayPublish(subj string) bool {
+	if u == nil || u.permissions == nil || u.permissions.Publish == nil {
+		return true
+	}
+	p := u.permissions.Publish
+	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
+	return !slices.ContainsFunc(p.Deny, covers) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, covers))
+}
+
+// firstPlace returns a, or b if a is no place.
+func firstPlace(a, b conf.Pos) conf.Pos {
+	if a.Line > 0 {
+		return a
+	}
+	return b
+}
+
+// maxQuoted bounds how many subjects of a list are shown.
+const maxQuoted = 5
+
+func quoted(list []string) string {
+	var words []string
+	for i, s := range list {
+		if i == maxQuoted {
+			words = append(words, fmt.Sprintf("%d more", len(list)-i))
+			break
+		}
+		words = append(words, fmt.Sprintf("%q", s))
+	}
+	return strings.Join(words, ", ")
+}
+
+// enterAccount maps the message in an account, once, and delivers it there. by is the
+// chain of service imports that it came through.
+func (k *walk) enterAccount(acc *conf.Account, subj string, by []*conf.Import) {
+	i := slices.IndexFunc(acc.Mappings, func(m *conf.Mapping) bool { return subject.Matches(subj, m.Source) })
+	if i < 0 {
+		k.publish(acc, subj, by)
+		return
+	}
+	m := acc.Mappings[i]
+	rest, loses := 100, false
+	for _, d := range k.localDestinations(m.Destinations) {
+		t, err := subject.NewTransform(m.Source, d.Subject)
+		if err != nil {
+			continue // refused with the configuration
+		}
+		rest -= int(d.Weight)
+		loses = loses || d.Subject == m.Source
+		to, _ := t.Apply(subj)
+		share := ""
+		if d.Weight < 100 {
+			share = fmt.Sprintf(" for %d %% of the messages", d.Weight)
+		}
+		k.addStep(m.Pos, "account %s maps %q to %q%s", acc.Name, subj, to, share)
+		if d.Weight > 0 {
+			k.publish(acc, to, by)
+		}
+	}
+	switch {
+	case rest <= 0:
+	case loses:
+		s := Step{fmt.Sprintf("account %s loses %d %% of the messages to %q: the weights of its mapping do not add up to 100", acc.Name, rest, subj), m.Pos.String()}
+		k.answer.Notes = append(k.answer.Notes, s)
+		if rest == 100 {
+			k.lost = &s
+		}
+	default:
+		k.addStep(m.Pos, "account %s leaves %d %% of the messages on %q", acc.Name, rest, subj)
+		k.publish(acc, subj, by)
+	}
+}
+
+// localDestinations returns the destinations that apply in this cluster.
+func (k *walk) localDestinations(dests []conf.MapDest) (list []conf.MapDest) {
+	for _, cluster := range []string{k.world.cluster, ""} {
+		for _, d := range dests {
+			if d.Cluster == cluster {
+				list = append(list, d)
+			}
+		}
+		if len(list) > 0 {
+			break
+		}
+	}
+	return list
+}
+
+// deliverIn finds the receivers of the message in one account, and follows its service
+// imports.
+func (k *walk) deliverIn(acc *conf.Account, subj string, by []*conf.Import) {
+	k.answer.Subjects = append(k.answer.Subjects, subj)
+	for _, im := range acc.Imports {
+		if im.Service != "" && subject.Matches(subj, im.LocalSubject()) {
+			k.crossImport(acc, im, subj, by)
+		}
+	}
+	w := k.world
+	if w.interest != nil {
+		for _, r := range w.interest.Receivers(acc.Name, subj) {
+			if len(by) == 0 || r.Account == acc.Name { // imports of streams take no requests further
+				w.nameRule(&r, subj)
+				k.answer.Receivers = append(k.answer.Receivers, r)
+			}
+		}
+		if name := w.interest.Stream(acc.Name, subj); name != "" {
+			k.stream = name
+		}
+		return
+	}
+	k.mayReceive(acc.Name, subj)
+	if len(by) > 0 {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.accounts)) {
+		for _, im := range w.accounts[name].Imports {
+			if im.Stream == "" || im.Account != acc.Name || !subject.Matches(subj, im.Stream) {
+				continue
+			}
+			local := localName(im, subj)
+			k.addStep(im.Pos, "account %s imports the stream as %q", name, local)
+			k.mayReceive(name, local)
+		}
+	}
+}
+
+// localName returns the subject of a message of a stream in the account that imports
+// it.
+func localName(im *conf.Import, subj string) string {
+	if im.Prefix != "" {
+		return im.Prefix + "." + subj
+	}
+	if im.To != "" && im.To != im.Stream {
+		if t, err := subject.NewImportTransform(im.Stream, im.To); err == nil {
+			if to, ok := t.Apply(subj); ok {
+				return to
+			}
+		}
+	}
+	return subj
+}
+
+// crossImport follows a request through a service import.
+func (k *walk) crossImport(acc *conf.Account, im *conf.Import, subj string, by []*conf.Import) {
+	from := k.world.accounts[im.Account]
+	if from == nil || slices.Contains(by, im) || len(by) >= maxCrossings {
+		return
+	}
+	remote := subj
+	if im.To != "" && im.To != im.Service {
+		t, err := subject.NewImportTransform(im.Service, im.To)
+		if err != nil {
+			return
+		}
+		if t, err = t.Inverse(); err != nil {
+			return
+		}
+		remote, _ = t.Apply(subj)
+	}
+	k.addStep(im.Pos, "account %s imports the service of account %s: the request goes there as %q", acc.Name, from.Name, remote)
+	k.enterAccount(from, remote, append(slices.Clone(by), im))
+}
+
+// mayReceive lists the users of an account who may subscribe to a subject.
+func (k *walk) mayReceive(account, subj string) {
+	for _, u := range k.world.members(account) {
+		if u.maySubscribe(subj) {
+			k.answer.Receivers = append(k.answer.Receivers, Receiver{Account: account, Subject: subj, Who: "user " + u.name})
+		}
+	}
+}
+
+// nameRule adds the configured rule that keeps a message from a receiver.
+func (w *World) nameRule(r *Receiver, subj string) {
+	u := w.users[r.User]
+	if r.Refused == "" || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
+		return
+	}
+	p := u.permissions.Subscribe
+	i := slices.IndexFunc(p.Deny, func(e string) bool {
+		pattern, queue, _ := strings.Cut(e, " ")
+		return subject.Matches(subj, pattern) && (queue == "" || subject.Matches(r.Queue, strings.TrimSpace(queue)))
+	})
+	switch {
+	case i >= 0:
+		r.Refused += fmt.Sprintf(": denied by %q", p.Deny[i])
+		r.At = firstPlace(p.DenyPos, u.at).String()
+	case len(p.Allow) > 0:
+		r.Refused += ": only " + quoted(p.Allow)
+		r.At = firstPlace(p.AllowPos, u.at).String()
+	}
+}
+
+// members returns an account's users by name.
+func (w *World) members(account string) (list []*user) {
+	for _, name := range slices.Sorted(maps.Keys(w.users)) {
+		if u := w.users[name]; u.account == account {
+			list = append(list, u)
+		}
+	}
+	return list
+}
+
+// maySubscribe reports whether a user may subscribe to a subject, alone or in some
+// queue group.
+func (u *user) maySubscribe(subj string) bool {
+	if u.permissions == nil || u.permissions.Subscribe == nil {
+		return true
+	}
+	p := u.permissions.Subscribe
+	if len(p.Allow) > 0 && !slices.ContainsFunc(p.Allow, func(e string) bool { return subject.Matches(subj, strings.Fields(e)[0]) }) {
+		return false
+	}
+	return !slices.ContainsFunc(p.Deny, func(e string) bool {
+		f := strings.Fields(e)
+		return len(f) == 1 && subject.Matches(subj, f[0])
+	})
+}
+
+// setVerdict sets the verdict.
+func (k *walk) setVerdict(acc *conf.Account) {
+	a := k.answer
+	switch {
+	case k.denied == nil:
+	case k.passed:
+		a.Notes = append(a.Notes, *k.denied)
+	default:
+		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, k.denied
+		return
+	}
+	missing := k.missingImports(acc)
+	a.Notes = append(a.Notes, missing...)
+	got := slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Refused == "" })
+	switch {
+	case got && k.world.interest != nil:
+		a.Verdict = Delivered
+	case got:
+		a.Verdict = IfSubscribed
+	case k.lost != nil:
+		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.lost
+	case len(a.Receivers) == 1:
+		r := &a.Receivers[0]
+		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
+	case len(a.Receivers) > 0:
+		k.refuse(ByPermission, conf.Pos{}, "nobody who subscribes may receive it")
+	case k.stream != "":
+		k.refuse(ByLeader, conf.Pos{}, "stream %q has its subject, but no leader", k.stream)
+	case len(missing) > 0:
+		a.Verdict, a.Rule, a.Because = NotDelivered, ByImport, &missing[0]
+	case k.world.interest == nil:
+		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
+	default:
+		k.refuse(ByInterest, conf.Pos{}, NobodySubscribes)
+	}
+}
+
+// missingImports finds what other accounts export of the subject that this one
+// could import and does not.
+func (k *walk) missingImports(acc *conf.Account) (list []Step) {
+	subj := k.answer.Subject
+	for _, name := range slices.Sorted(maps.Keys(k.world.accounts)) {
+		other := k.world.accounts[name]
+		if other == acc || strings.HasPrefix(subj, "$") {
+			continue
+		}
+		for _, e := range other.Exports {
+			if e.Service == "" || !subject.Matches(subj, e.Service) || k.imports(acc, name, subj) {
+				continue
+			}
+			text := fmt.Sprintf("account %s does not import the service %q that account %s exports", acc.Name, e.Service, name)
+			if e.Accounts != nil && !slices.Contains(e.Accounts, acc.Name) {
+				text += fmt.Sprintf(", and may not: it is for %s", strings.Join(e.Accounts, ", "))
+			}
+			list = append(list, Step{text, e.Pos.String()})
+		}
+	}
+	return list
+}
+
+// imports reports whether an account imports a service that serves a subject.
+func (k *walk) imports(acc *conf.Account, from, subj string) bool {
+	return slices.ContainsFunc(acc.Imports, func(im *conf.Import) bool {
+		return im.Account == from && im.Service != "" && (subject.Matches(subj, im.Service) || subject.Matches(subj, im.LocalSubject()))
+	})
+}

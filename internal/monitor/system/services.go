@@ -1,0 +1,335 @@
+package system
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"runtime"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// request is a copy of a request: the message itself belongs to its publisher.
+type request struct {
+	subject string
+	reply   string
+	accept  string
+	payload []byte
+	account *core.Account // the requester's
+	conn    *core.Conn    // the requester's, nil when it is on another server
+}
+
+// answer returns the data of an answer; nil means that there is none.
+type answer func(r *request) (any, error)
+
+// errNoAnswer is the error for a request that is not for this server.
+var errNoAnswer = fmt.Errorf("not asked")
+
+// serveRequests answers requests on a subject of an account. bare answers are sent
+// without the envelope of server and data.
+func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a answer) error {
+	sub, err := acc.Handle(subject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		if len(m.Reply) == 0 {
+			return true
+		}
+		r := &request{
+			subject: string(m.Subject), reply: string(m.Reply), payload: bytes.Clone(m.Payload()),
+			accept: string(protocol.HeaderValue(m.Header(), trace.AcceptEncodingHeader)), account: acc, conn: p.Conn(),
+		}
+		s.jobs.Push(func(p *core.Publisher) { s.sendAnswer(p, r, bare, a) })
+		return true
+	})
+	if err != nil {
+		return fmt.Errorf("system service %q: %w", subject, err)
+	}
+	s.keepSubscription(acc, sub)
+	return nil
+}
+
+// sendAnswer sends what a asked for, or why it cannot be had. [M-16] [M-21]
+func (s *System) sendAnswer(p *core.Publisher, r *request, bare bool, a answer) {
+	if !s.isAddressed(r) {
+		return
+	}
+	var data any
+	var err error
+	if failed := p.Guard("system request", r.subject, func() { data, err = a(r) }); failed != nil {
+		err = failed
+	}
+	switch {
+	case errors.Is(err, errNoAnswer):
+		return
+	case err != nil:
+		code := http.StatusInternalServerError
+		if _, theirs := errors.AsType[malformed](err); theirs {
+			code = http.StatusBadRequest
+		}
+		e := envelope{"server": s.serverBlock(), "error": map[string]any{"code": code, "description": err.Error()}}
+		if !bare && code != http.StatusBadRequest {
+			e["data"] = nil
+		}
+		data = e
+	case !bare:
+		data = envelope{"server": s.serverBlock(), "data": data}
+	}
+	s.send(p, r.account, r.reply, r.accept, nil, data)
+}
+
+// filter selects the servers that are to answer. [M-7]
+type filter struct {
+	Name    string   `json:"server_name"`
+	Cluster string   `json:"cluster"`
+	Host    string   `json:"host"`
+	Domain  string   `json:"domain"`
+	Tags    []string `json:"tags"`
+	Exact   bool     `json:"exact_match"`
+}
+
+// isAddressed reports whether the filter selects this server. It returns true for invalid
+// filters: the service reports the error.
+func (s *System) isAddressed(r *request) bool {
+	var f filter
+	if len(r.payload) == 0 || json.Unmarshal(r.payload, &f) != nil {
+		return true
+	}
+	block := s.broker.Server()
+	if block == nil {
+		return true
+	}
+	fits := func(have, want string) bool {
+		if f.Exact {
+			return want == "" || have == want
+		}
+		return strings.Contains(have, want)
+	}
+	if !fits(block.Name, f.Name) || !fits(block.Cluster, f.Cluster) || !fits(block.Host, f.Host) || f.Domain != "" && f.Domain != block.Domain {
+		return false
+	}
+	for _, t := range f.Tags {
+		found := false
+		for _, have := range block.Tags {
+			found = found || strings.EqualFold(have, t)
+		}
+		if !found {
+			return false
+		}
+	}
+	return true
+}
+
+// malformed is the error for a request with invalid JSON or options. [M-21]
+type malformed struct{ error }
+
+// options reads the request's JSON into the options of a page; none at all are
+// the default ones.
+func options[T any](r *request) (o T, err error) {
+	if len(bytes.TrimSpace(r.payload)) == 0 {
+		return o, nil
+	}
+	if err := json.Unmarshal(r.payload, &o); err != nil {
+		return o, malformed{err}
+	}
+	return o, nil
+}
+
+// withOptions makes an answer from a page that takes options.
+func withOptions[T any](page func(o T) (any, error)) answer {
+	return func(r *request) (any, error) {
+		o, err := options[T](r)
+		if err != nil {
+			return nil, err
+		}
+		return page(o)
+	}
+}
+
+// startServices subscribes to the subjects of all services.
+func (s *System) startServices() error {
+	for page, a := range s.pages() {
+		bare := page == "IDZ" || page == "STATSZ"
+		for _, to := range []string{"PING", s.id} {
+			if err := s.serveRequests(s.account, "$SYS.REQ.SERVER."+to+"."+page, bare, a); err != nil {
+				return err
+			}
+		}
+	}
+	for subject, a := range s.accountServices() {
+		if err := s.serveRequests(s.account, subject, strings.HasSuffix(subject, ".CONNS"), a); err != nil {
+			return err
+		}
+	}
+	for _, subject := range []string{userInfoSubject, "$SYS.REQ.USER.*.INFO"} {
+		if err := s.serveRequests(s.account, subject, false, s.userInfo); err != nil {
+			return err
+		}
+	}
+	ping := withOptions(func(struct{}) (any, error) { return s.statszMsg(), nil })
+	if err := s.serveRequests(s.account, "$SYS.REQ.SERVER.PING", true, ping); err != nil {
+		return err
+	}
+	for name, a := range s.commands() {
+		if err := s.serveRequests(s.account, "$SYS.REQ.SERVER."+s.id+"."+name, true, a); err != nil {
+			return err
+		}
+	}
+	if err := s.handleRemoteAnswers(); err != nil {
+		return err
+	}
+	return s.countSubscribers()
+}
+
+// pages returns the monitoring pages by the last token of their subject. [M-6]
+func (s *System) pages() map[string]answer {
+	m := s.monitor
+	none := struct{}{}
+	return map[string]answer{
+		"IDZ": func(*request) (any, error) {
+			b := s.broker.Server()
+			return map[string]string{"name": b.Name, "host": b.Host, "id": b.ID}, nil
+		},
+		"STATSZ":    withOptions(func(struct{}) (any, error) { return s.statszMsg(), nil }),
+		"VARZ":      withOptions(func(struct{}) (any, error) { return m.Varz(), nil }),
+		"SUBSZ":     withOptions(func(o monitor.SubszOptions) (any, error) { return m.Subsz(o) }),
+		"CONNZ":     withOptions(func(o monitor.ConnzOptions) (any, error) { return m.Connz(o) }),
+		"ROUTEZ":    withOptions(func(o monitor.LinkOptions) (any, error) { return m.Routez(o), nil }),
+		"GATEWAYZ":  withOptions(func(o monitor.GatewayzOptions) (any, error) { return m.Gatewayz(o), nil }),
+		"INTERESTZ": withOptions(func(struct{}) (any, error) { return m.Interestz(), nil }),
+		"DROPZ":     withOptions(func(o monitor.DropzOptions) (any, error) { return m.Dropz(o), nil }),
+		"LEAFZ":     withOptions(func(o monitor.LinkOptions) (any, error) { return m.Leafz(o), nil }),
+		"JSZ": withOptions(func(o api.JszOptions) (any, error) {
+			p := m.Jsz(o)
+			if o.LeaderOnly && !p.Leads(s.broker.Server().Name) {
+				return nil, errNoAnswer
+			}
+			return p, nil
+		}),
+		"IPQUEUESZ": withOptions(func(struct{}) (any, error) { return none, nil }), // midge has no such queues [M-17]
+		"RAFTZ":     withOptions(func(o api.RaftzOptions) (any, error) { return m.Raftz(o), nil }),
+		"EXPVARZ":   withOptions(func(struct{}) (any, error) { return expvars(), nil }),
+		"PROFILEZ":  s.profilez,
+		"ACCOUNTZ":  withOptions(func(o struct{ Account string }) (any, error) { return m.Accountz(o.Account) }),
+		"EXPLAIN":   withOptions(func(q explain.Question) (any, error) { return s.Explain(q) }),
+		"HEALTHZ": withOptions(func(o monitor.HealthzOptions) (any, error) {
+			h, code := m.Healthz(o)
+			h.StatusCode = code
+			return h, nil
+		}),
+	}
+}
+
+// expvars returns the variables that every Go program has, under their own names.
+func expvars() any {
+	var mem runtime.MemStats
+	runtime.ReadMemStats(&mem)
+	return map[string]any{"cmdline": os.Args[:1], "memstats": &mem}
+}
+
+// accountServices returns the services about one account, or all. [M-11]
+func (s *System) accountServices() map[string]answer {
+	m := s.monitor
+	const prefix = "$SYS.REQ.ACCOUNT."
+	return map[string]answer{
+		prefix + "*.CONNZ": func(r *request) (any, error) {
+			o, err := options[monitor.ConnzOptions](r)
+			if err != nil {
+				return nil, err
+			}
+			if acc, _ := accountOf(r.subject, prefix); acc != "PING" {
+				o.Account = acc
+			}
+			return m.Connz(o)
+		},
+		prefix + "*.SUBSZ": func(r *request) (any, error) {
+			o, err := options[monitor.SubszOptions](r)
+			if err != nil {
+				return nil, err
+			}
+			o.Account, _ = accountOf(r.subject, prefix)
+			o.Subs = true
+			return m.Subsz(o)
+		},
+		prefix + "*.LEAFZ": func(r *request) (any, error) {
+			o, err := options[monitor.LinkOptions](r)
+			if err != nil {
+				return nil, err
+			}
+			o.Account, _ = accountOf(r.subject, prefix)
+			return m.Leafz(o), nil
+		},
+		prefix + "*.JSZ": func(r *request) (any, error) {
+			o, err := options[api.JszOptions](r)
+			if err != nil {
+				return nil, err
+			}
+			acc, _ := accountOf(r.subject, prefix)
+			return m.AccountJsz(acc, o)
+		},
+		prefix + "*.INFO": func(r *request) (any, error) {
+			acc, _ := accountOf(r.subject, prefix)
+			return m.AccountDetail(acc)
+		},
+		prefix + "*.STATZ": func(r *request) (any, error) {
+			o, err := options[struct {
+				Accounts []string `json:"accounts"`
+				Unused   bool     `json:"include_unused"`
+			}](r)
+			if err != nil {
+				return nil, err
+			}
+			if acc, _ := accountOf(r.subject, prefix); acc != "PING" {
+				o.Accounts = []string{acc}
+			}
+			return m.Accstatz(o.Accounts, o.Unused), nil
+		},
+		prefix + "*.CONNS": func(r *request) (any, error) {
+			name, _ := accountOf(r.subject, prefix)
+			acc := s.broker.LookupAccount(name)
+			if acc == nil {
+				return nil, errNoAnswer
+			}
+			return s.connsEvent(monitor.StatOf(acc)), nil
+		},
+	}
+}
+
+// Imports returns the services about itself that every account has from the system
+// account. [A-20] [M-12] [M-13]
+func (s *System) Imports(acc *core.Account) ([]*core.ServiceImport, error) {
+	if acc == s.account {
+		return nil, nil
+	}
+	own := "$SYS.REQ.ACCOUNT." + acc.Name()
+	var list []*core.ServiceImport
+	for _, im := range []struct {
+		local, remote string
+		share         bool
+	}{
+		{"$SYS.REQ.ACCOUNT.PING.CONNZ", own + ".CONNZ", false},
+		{"$SYS.REQ.SERVER.PING.CONNZ", own + ".CONNZ", false},
+		{"$SYS.REQ.ACCOUNT.PING.STATZ", own + ".STATZ", false},
+		{userInfoSubject, "$SYS.REQ.USER." + acc.Name() + ".INFO", true},
+	} {
+		x, err := core.NewServiceImport(s.account, im.remote, im.local, im.share, systemExport)
+		if err != nil {
+			return nil, fmt.Errorf("import of %q for account %q: %w", im.remote, acc.Name(), err)
+		}
+		list = append(list, x)
+	}
+	return list, nil
+}
+
+// systemExport is how the system account exports its services: each server may
+// answer.
+var systemExport = &core.Export{Subject: "$SYS.REQ.>", Service: true, Response: core.ResponseStream}
+
+// userInfoSubject is where users ask about themselves.
+const userInfoSubject = "$SYS.REQ.USER.INFO"

@@ -1,0 +1,199 @@
+package system
+
+import (
+	"encoding/json"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/monitor"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Server is the part of a server that the system account needs.
+type Server interface {
+	// Reload reads the configuration again.
+	Reload() error
+	// SendLameDuck asks a client to go elsewhere, and reports whether it is here.
+	SendLameDuck(id uint64) bool
+	// Claim is what the server tells others about serving streams, nil if it
+	// does not.
+	Claim() *api.Claim
+	// ServerSeen is called with the claim of another server, nil if that serves no streams.
+	ServerSeen(name, domain string, c *api.Claim)
+}
+
+// System is the system account's side of a server.
+type System struct {
+	// Immutable after construction.
+	broker  *core.Broker
+	account *core.Account
+	monitor *monitor.Monitor
+	server  Server
+	id      string
+
+	jobs              *queue.Queue[job]
+	stop              chan struct{}
+	done              chan struct{}
+	started, stopping atomic.Bool
+	meeting, greeting atomic.Bool
+	peers             peers
+	halves            latencyHalves
+	census            census
+	counts            counts
+	surveys           atomic.Uint64 // that there were
+
+	mu   sync.Mutex // guards the field below
+	subs []handled
+}
+
+// job is work for the system's goroutine.
+type job func(p *core.Publisher)
+
+// handled is a subscription of the system's, to be ended with it.
+type handled struct {
+	acc *core.Account
+	sub *core.Subscription
+}
+
+// maxJobs limits the queued work. Events above it are dropped, so that many connections
+// at once cannot exhaust the memory.
+const maxJobs = 64 << 10
+
+// New makes the system side of a server. id is the server's public key.
+func New(b *core.Broker, account *core.Account, m *monitor.Monitor, server Server, id string) *System {
+	account.MarkSystem()
+	return &System{
+		broker: b, account: account, monitor: m, server: server, id: id,
+		jobs: queue.New[job](maxJobs), stop: make(chan struct{}), done: make(chan struct{}),
+	}
+}
+
+// Account returns the system account.
+func (s *System) Account() *core.Account { return s.account }
+
+// Start starts the services and the events.
+func (s *System) Start() error {
+	if err := s.startServices(); err != nil {
+		return err
+	}
+	s.started.Store(true)
+	s.broker.Go("system", s.loop)
+	return nil
+}
+
+// Stop publishes that the server shuts down, finishes what is queued and ends.
+func (s *System) Stop() {
+	if s.stopping.Swap(true) || !s.started.Load() {
+		return
+	}
+	s.publish("$SYS.SERVER."+s.id+".SHUTDOWN", s.serverOnly)
+	close(s.stop)
+	<-s.done
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, h := range s.subs {
+		h.acc.Unhandle(h.sub)
+	}
+	s.subs = nil
+}
+
+// LameDuck publishes that the server enters lame duck mode.
+func (s *System) LameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverOnly) }
+
+// loop does the queued work, and publishes statistics regularly. [M-9]
+func (s *System) loop() {
+	defer close(s.done)
+	p := s.broker.NewPublisher(core.KindSystem)
+	wait := statszFirst
+	statsz := time.NewTimer(wait)
+	defer statsz.Stop()
+	conns := time.NewTicker(connsInterval)
+	defer conns.Stop()
+	var batch []job
+	for stopping := false; !stopping; {
+		select {
+		case <-s.jobs.Ready():
+		case <-conns.C:
+			s.publishConns()
+		case <-statsz.C:
+			s.forgetConns(s.peers.removeSilent())
+			s.sendStatsz(p)
+			wait = min(2*wait, statszInterval)
+			statsz.Reset(wait)
+		case <-s.stop:
+			stopping = true
+		}
+		batch = s.jobs.PopAll(batch[:0])
+		for _, do := range batch {
+			_ = p.Guard("an event or request of", s.account.Name(), func() { do(p) }) // it is logged, and nobody waits
+		}
+		clear(batch)
+		p.EndBatch()
+	}
+}
+
+// envelope is a published message: a server block and other fields.
+type envelope map[string]any
+
+// publish queues an event for the system account, if anybody listens.
+func (s *System) publish(subject string, make func() any) {
+	if !s.listening(subject) {
+		return
+	}
+	s.jobs.Push(func(p *core.Publisher) { s.sendEvent(p, s.account, subject, make()) })
+}
+
+// listening reports whether there is interest in a subject.
+func (s *System) listening(subject string) bool { return s.account.HasInterest([]byte(subject)) }
+
+// sendEvent publishes a body as JSON, to one of the server's own subjects.
+func (s *System) sendEvent(p *core.Publisher, acc *core.Account, subject string, body any) {
+	s.sendJSON(p, core.IntentServer, acc, subject, "", nil, body)
+}
+
+// send publishes a body as JSON, to a subject that a user may have chosen. accept lists the
+// encodings that the receiver reads.
+func (s *System) send(p *core.Publisher, acc *core.Account, subject, accept string, header []byte, body any) {
+	s.sendJSON(p, core.IntentOutput, acc, subject, accept, header, body)
+}
+
+func (s *System) sendJSON(p *core.Publisher, intent core.Intent, acc *core.Account, subject, accept string, header []byte, body any) {
+	text, err := json.Marshal(body)
+	if err != nil {
+		s.broker.Log().Errorf("Encode %s: %v", subject, err)
+		return
+	}
+	if accept != "" {
+		header, text = trace.Compress(accept, text)
+	}
+	p.PublishInternalFor(intent, acc, []byte(subject), nil, header, text)
+}
+
+// serverBlock returns the block that identifies this server in its messages. [M-16]
+func (s *System) serverBlock() json.RawMessage {
+	block := s.broker.Server()
+	if block == nil {
+		return json.RawMessage("{}")
+	}
+	return block.AppendJSON(nil, s.broker.NextSeq(), time.Now())
+}
+
+func (s *System) serverOnly() any { return s.serverBlock() }
+
+// keepSubscription records a subscription that Stop removes.
+func (s *System) keepSubscription(acc *core.Account, sub *core.Subscription) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.subs = append(s.subs, handled{acc, sub})
+}
+
+// accountOf finds the account token behind a prefix in a subject.
+func accountOf(subject, prefix string) (account, rest string) {
+	account, rest, _ = strings.Cut(strings.TrimPrefix(subject, prefix), ".")
+	return account, rest
+}

@@ -1,0 +1,68 @@
+package system
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/access"
+)
+
+// UserInfo is the answer to a user's request about itself. [M-13]
+type UserInfo struct {
+	User        string           `json:"user"`
+	Account     string           `json:"account"`
+	AccountName string           `json:"account_name"`
+	UserName    string           `json:"user_name,omitempty"`
+	Permissions *UserPermissions `json:"permissions,omitempty"`
+	Expires     time.Duration    `json:"expires,omitempty"`
+}
+
+// UserPermissions are a user's permissions as configured.
+type UserPermissions struct {
+	Publish   *AllowDeny `json:"publish,omitempty"`
+	Subscribe *AllowDeny `json:"subscribe,omitempty"`
+	Responses *Responses `json:"responses,omitempty"`
+}
+
+// Responses are the answers that a user may send where it may not publish.
+type Responses struct {
+	Max int           `json:"max"`
+	TTL time.Duration `json:"ttl"`
+}
+
+// AllowDeny is a pair of subject lists.
+type AllowDeny struct {
+	Allow []string `json:"allow,omitempty"`
+	Deny  []string `json:"deny,omitempty"`
+}
+
+// userInfo answers on the server that the requester is connected to.
+func (s *System) userInfo(r *request) (any, error) {
+	if r.conn == nil || r.conn.Grant() == nil {
+		return nil, errNoAnswer
+	}
+	g := r.conn.Grant()
+	u := &UserInfo{User: g.User, Account: g.Account.Name(), AccountName: g.Account.DisplayName(), UserName: g.UserName}
+	if g.Permissions != nil {
+		rules := g.Permissions.Rules()
+		u.Permissions = &UserPermissions{
+			Publish:   allowDeny(rules.PublishAllow, rules.PublishDeny),
+			Subscribe: allowDeny(rules.SubscribeAllow, rules.SubscribeDeny),
+		}
+	}
+	if p := u.Permissions; p != nil && g.Permissions.Rules().Responses != nil {
+		r := g.Permissions.Rules().Responses
+		p.Responses = &Responses{Max: cmp.Or(r.Max, access.DefaultResponses), TTL: cmp.Or(r.Expires, access.DefaultResponseExpires)}
+	}
+	if !g.Expires.IsZero() {
+		u.Expires = time.Until(g.Expires)
+	}
+	return u, nil
+}
+
+func allowDeny(allow, deny []string) *AllowDeny {
+	if len(allow) == 0 && len(deny) == 0 {
+		return nil
+	}
+	return &AllowDeny{allow, deny}
+}

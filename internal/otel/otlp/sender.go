@@ -1,0 +1,267 @@
+package otlp
+
+import (
+	"context"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/group"
+
+	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
+)
+
+// Log is where a sender logs problems.
+type Log interface {
+	Warnf(format string, v ...any)
+	Noticef(format string, v ...any)
+}
+
+// Options are what a sender needs beside its settings.
+type Options struct {
+	// Agent is the version of midge, for the User-Agent.
+	Agent string
+
+	Log Log
+
+	// Patient keeps spans however long the collector is away, or the address or the
+	// credentials are wrong, for those who can get no more meanwhile. [O-42]
+	Patient bool
+
+	// Transport is what requests go through, nil for one of its own.
+	Transport http.RoundTripper
+}
+
+// Sender sends spans to a collector, from a goroutine of its own. All methods may be
+// called from any goroutine, and only Close waits.
+type Sender struct {
+	// Immutable after construction.
+	opts  Options
+	wake  chan struct{}
+	group group.Group
+	ctx   context.Context // ends with the time that Close gives
+	stop  context.CancelFunc
+
+	queue   queue
+	target  atomic.Pointer[target]
+	closing atomic.Pointer[time.Time] // when all has to be over, nil while open
+	counts  [outcomes]atomic.Int64
+
+	// Owned by run.
+	current *target // of the last request
+	turn    turn
+	size    batchSize
+	trouble trouble
+}
+
+// NewSender starts a sender. The caller has to close it.
+func NewSender(s *Settings, o Options) *Sender {
+	sender := &Sender{opts: o, wake: make(chan struct{}, 1)}
+	sender.ctx, sender.stop = context.WithCancel(context.Background())
+	sender.Configure(s)
+	sender.group.Go("spans", sender.run)
+	return sender
+}
+
+// Configure replaces the settings. What waits goes to the new address. [O-13]
+func (s *Sender) Configure(next *Settings) {
+	t := &target{settings: next, agent: s.opts.Agent, transport: s.opts.Transport, secrets: newSecrets(next)}
+	if t.transport == nil {
+		t.transport = newTransport(next.TLS)
+	}
+	s.queue.resize(next.Queue)
+	s.target.Store(t)
+	s.wakeUp()
+}
+
+// Add queues spans and reports whether there was room for all of them; if not, none is
+// taken. They must not be changed any more. done is called once with what became of
+// them, by the goroutine that sends, and may be nil.
+func (s *Sender) Add(spans *tracepb.ResourceSpans, done func(Outcome)) bool {
+	return s.AddFor("", spans, done)
+}
+
+// AddFor is Add for the spans of one of several accounts, each of which has a share of the queue.
+func (s *Sender) AddFor(account string, spans *tracepb.ResourceSpans, done func(Outcome)) bool {
+	if s.closing.Load() != nil {
+		return false
+	}
+	taken, look := s.queue.add(account, spans, time.Now(), s.target.Load().settings.Batch, done)
+	if look {
+		s.wakeUp()
+	}
+	return taken
+}
+
+// HasRoom reports whether an account is within its share of the queue. own and all are the messages,
+// of it and of all accounts, that were admitted and are still to be added. [O-6]
+func (s *Sender) HasRoom(account string, own, all int) bool {
+	return s.queue.hasRoom(account, own, all)
+}
+
+// Waiting returns how many spans are queued.
+func (s *Sender) Waiting() int { return s.queue.len() }
+
+// Count returns how many spans had an outcome since the start.
+func (s *Sender) Count(o Outcome) int64 { return s.counts[o].Load() }
+
+// Close sends what waits, with one try for each batch, and returns when that is done
+// or the time is over. [O-33]
+func (s *Sender) Close(within time.Duration) {
+	end := time.Now().Add(within)
+	s.closing.Store(&end)
+	s.wakeUp()
+	timer := time.AfterFunc(within, s.stop)
+	defer timer.Stop()
+	s.group.Wait()
+	s.stop()
+}
+
+func (s *Sender) wakeUp() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run sends batches until the sender is closed and the queue empty.
+func (s *Sender) run() {
+	defer s.closeIdle()
+	for {
+		// In this order: whoever adds looks at closing first.
+		closing := s.closing.Load() != nil
+		s.applyTarget()
+		interval := s.current.settings.Interval
+		if closing {
+			interval = 0
+		}
+		batch, wait := s.queue.takeBatch(s.size.now(time.Now()), interval, time.Now())
+		switch {
+		case batch != nil:
+			s.sendBatch(batch)
+		case closing:
+			s.trouble.end(s.opts.Log, "Spans were lost until the end")
+			return
+		default:
+			s.sleep(wait)
+		}
+	}
+}
+
+// applyTarget switches to a new configuration, if there is one, and resets the problems and
+// pauses of the old one.
+func (s *Sender) applyTarget() {
+	t := s.target.Load()
+	if t == s.current {
+		return
+	}
+	s.closeIdle()
+	s.current, s.turn, s.size = t, turn{}, batchSize{configured: t.settings.Batch}
+}
+
+func (s *Sender) closeIdle() {
+	if s.current == nil || s.opts.Transport != nil {
+		return
+	}
+	if t, ok := s.current.transport.(*http.Transport); ok {
+		t.CloseIdleConnections()
+	}
+}
+
+// sleep waits for a time, without limit if it is negative, or until wakeUp is called.
+func (s *Sender) sleep(wait time.Duration) {
+	if wait < 0 {
+		<-s.wake
+		return
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-s.wake:
+	}
+}
+
+// giveUpAfter is how long a batch is tried. [O-31]
+const giveUpAfter = time.Minute
+
+// sendBatch sends a batch, again and again if the collector may take it later.
+func (s *Sender) sendBatch(batch []entry) {
+	var first time.Time
+	for {
+		if !s.waitTurn() {
+			s.settle(batch, Expired, 0)
+			return
+		}
+		if first.IsZero() {
+			first = time.Now()
+		}
+		a := s.current.post(s.ctx, batch)
+		if !a.mayTryAgain() && !(s.opts.Patient && a.isMisdirected()) {
+			s.finishBatch(batch, a)
+			return
+		}
+		s.turn.postpone(a, time.Now())
+		s.trouble.begin(s.opts.Log, s.current, a)
+		if s.closing.Load() != nil || !s.opts.Patient && s.turn.notBefore.Sub(first) > giveUpAfter {
+			s.settle(batch, Expired, 0)
+			return
+		}
+	}
+}
+
+// waitTurn waits until a request may be sent. It returns false if the sender is closing
+// and there is no time for another request.
+func (s *Sender) waitTurn() bool {
+	for {
+		s.applyTarget()
+		wait := time.Until(s.turn.notBefore)
+		switch {
+		case s.ctx.Err() != nil:
+			return false
+		case wait <= 0:
+			return true
+		}
+		if end := s.closing.Load(); end != nil {
+			if !s.turn.asked {
+				return true // our own pauses are for those who have time
+			}
+			if s.turn.notBefore.After(*end) {
+				return false
+			}
+		}
+		s.sleep(wait)
+	}
+}
+
+// finishBatch settles a batch after its final answer.
+func (s *Sender) finishBatch(batch []entry, a answer) {
+	if !a.isAccepted() {
+		if a.status == http.StatusRequestEntityTooLarge {
+			s.size.shrink(len(batch), time.Now())
+		}
+		s.trouble.begin(s.opts.Log, s.current, a)
+		s.settle(batch, Refused, 0)
+		return
+	}
+	s.turn = turn{}
+	rejected := min(a.rejected, len(batch))
+	if rejected > 0 {
+		s.trouble.begin(s.opts.Log, s.current, a)
+	}
+	s.settle(batch, Sent, rejected)
+	if rejected == 0 {
+		s.trouble.end(s.opts.Log, "Spans reach the collector again")
+	}
+}
+
+// settle counts the outcome of a batch and reports it to those who added its spans.
+func (s *Sender) settle(batch []entry, o Outcome, rejected int) {
+	s.counts[o].Add(int64(len(batch) - rejected))
+	s.counts[Rejected].Add(int64(rejected))
+	if o != Sent {
+		s.trouble.lost += len(batch)
+	}
+	s.trouble.lost += rejected
+	settle(batch, o, rejected)
+}

@@ -1,0 +1,115 @@
+package otlp
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/textfile"
+)
+
+// Settings are the complete configuration, in which every field has a value.
+type Settings struct {
+	conf.OTLP
+
+	// Endpoint is where spans are posted.
+	Endpoint *url.URL
+
+	// TLS is nil for the roots of the system and no certificate.
+	TLS *tls.Config
+}
+
+// Defaults of what neither configuration nor environment says. [otel.md 3]
+const (
+	defaultURL      = "http://localhost:4318"
+	defaultTimeout  = 10 * time.Second
+	defaultLimit    = 100
+	defaultInterval = time.Second
+	defaultQueue    = 4096
+	defaultBatch    = 512
+)
+
+// Resolve completes the configuration, which may be nil, from the environment and the
+// defaults, key by key. The settings are nil if the export is not enabled. Warnings are
+// about invalid variables. [O-10] [O-11]
+func Resolve(given *conf.OTLP, getenv func(string) string) (s *Settings, warnings []string, err error) {
+	env := environment{get: getenv}
+	if !env.wanted(given) {
+		return nil, nil, nil
+	}
+	s = new(Settings)
+	if given != nil {
+		s.OTLP = *given
+	}
+	if s.URL != "" {
+		if s.Endpoint, err = conf.ParseOTLPURL(s.URL); err != nil {
+			return nil, nil, fmt.Errorf("otlp: %w", err)
+		}
+	}
+	env.fillSettings(s)
+	if err := s.Check(); err != nil {
+		return nil, env.warnings, fmt.Errorf("otlp: %w", err)
+	}
+	s.fillDefaults()
+	if s.TLS, err = loadTLS(&s.OTLP); err != nil {
+		return nil, env.warnings, fmt.Errorf("otlp: %w", err)
+	}
+	return s, env.warnings, nil
+}
+
+// Address returns where spans go as a log may show it: without password and query. [O-13]
+func (s *Settings) Address() string {
+	u := s.Endpoint
+	return u.Scheme + "://" + u.Host + u.EscapedPath()
+}
+
+func (s *Settings) fillDefaults() {
+	if s.Endpoint == nil {
+		s.Endpoint, _ = conf.ParseOTLPURL(defaultURL) // it is one
+	}
+	fill(&s.Compression, conf.OTLPGzip)
+	fill(&s.Timeout, defaultTimeout)
+	fill(&s.Limit, defaultLimit)
+	fill(&s.Interval, defaultInterval)
+	fill(&s.Queue, defaultQueue)
+	fill(&s.Batch, defaultBatch)
+	s.Batch = min(s.Batch, s.Queue)
+}
+
+// fill sets a setting that has no value yet.
+func fill[T comparable](to *T, value T) {
+	var none T
+	if *to == none {
+		*to = value
+	}
+}
+
+// loadTLS reads the certificates that are configured, nil for none.
+func loadTLS(o *conf.OTLP) (*tls.Config, error) {
+	if o.CAFile == "" && o.CertFile == "" && o.KeyFile == "" {
+		return nil, nil
+	}
+	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	if o.CAFile != "" {
+		pem, err := textfile.ReadArmored(o.CAFile)
+		if err != nil {
+			return nil, err
+		}
+		c.RootCAs = x509.NewCertPool()
+		if !c.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s has no certificate", o.CAFile)
+		}
+	}
+	if o.CertFile == "" {
+		return c, nil
+	}
+	pair, err := textfile.KeyPair(o.CertFile, o.KeyFile)
+	if err != nil {
+		return nil, fmt.Errorf("client certificate: %w", err)
+	}
+	c.Certificates = []tls.Certificate{pair}
+	return c, nil
+}

@@ -1,0 +1,118 @@
+package drops
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// Each reason has a name of its own, fit for a metric's label, and a row in the manual.
+func TestNames(t *testing.T) {
+	manual, err := os.ReadFile("../../../docs/drops.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := make(map[string]bool)
+	for r := range reasonCount {
+		name := r.String()
+		if seen[name] || name == "" || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz_") != "" {
+			t.Errorf("reason %d is called %q", r, name)
+		}
+		if !strings.Contains(string(manual), "\n| `"+name+"` |") {
+			t.Errorf("docs/drops.md does not explain %s", name)
+		}
+		if Explain(name) == "" {
+			t.Errorf("nothing explains %s to people", name)
+		}
+		seen[name] = true
+	}
+}
+
+// What a trace says of a message is what the ledger counts.
+func TestReasonsOfTraces(t *testing.T) {
+	for text, want := range map[string]Reason{
+		trace.NotDeliveredNoSupport: NoTraceSupport, trace.NotDeliveredNoEcho: NoEcho, trace.NotDeliveredPublishDenied: PublishDenied,
+		trace.NotDeliveredSubscriptionDenied: SubscriptionDenied, trace.NotDeliveredSubscriptionClosed: SubscriptionClosed,
+		trace.NotDeliveredClientClosed: ClientClosed, trace.NotDeliveredAutoUnsubscribe: AutoUnsubscribe, trace.NotDeliveredFastProducer: SlowConsumer,
+	} {
+		if got := OfTrace(text); got != want {
+			t.Errorf("%q is %s, want %s", text, got, want)
+		}
+	}
+}
+
+// lose counts a message of each millisecond and keeps examples as they are wanted.
+func lose(l *Ledger, r Reason, from time.Time, n int) {
+	for i := range n {
+		at := from.Add(time.Duration(i) * time.Millisecond)
+		l.Add(r, 1)
+		if l.WantsExample(r, at.UnixNano()) {
+			l.Keep(r, &Example{Time: at, Subject: fmt.Sprint(i), From: &Party{Name: strings.Repeat("n", 1000)}})
+		}
+	}
+}
+
+// subjects returns those of an account's examples.
+func subjects(e *Examples, account string, r Reason) string {
+	var list []string
+	for _, x := range e.ByAccount()[account][r.String()] {
+		list = append(list, x.Subject)
+	}
+	return strings.Join(list, " ")
+}
+
+// However many messages are lost, few become examples: without interest one each second, of
+// others five, of which an account has the last five.
+func TestExamplesAreFew(t *testing.T) {
+	var e Examples
+	l := NewLedger("A", &e)
+	now := time.Unix(1000, 0)
+	lose(l, NoInterest, now, 7500)
+	lose(l, SlowConsumer, now, 2002)
+	counts := make(map[string]int64)
+	l.AddTo(counts)
+	if counts["no_interest"] != 7500 || counts["slow_consumer"] != 2002 || len(counts) != 2 {
+		t.Errorf("counted %v", counts)
+	}
+	if got := subjects(&e, "A", NoInterest); got != "3000 4000 5000 6000 7000" {
+		t.Errorf("examples without interest: %s", got)
+	}
+	if got := subjects(&e, "A", SlowConsumer); got != "1002 1003 1004 2000 2001" {
+		t.Errorf("examples of a slow consumer: %s", got)
+	}
+}
+
+// All accounts share the room: one that loses much takes none of the others', and the oldest
+// examples go when many accounts lose something.
+func TestRoomForExamples(t *testing.T) {
+	var e Examples
+	now := time.Unix(1000, 0)
+	lose(NewLedger("QUIET", &e), Duplicate, now, 1)
+	lose(NewLedger("LOUD", &e), Duplicate, now, 100_000)
+	if got := subjects(&e, "QUIET", Duplicate); got != "0" {
+		t.Errorf("the quiet account has %q", got)
+	}
+	for i := range 1000 {
+		lose(NewLedger(fmt.Sprint(i), &e), Duplicate, now, 1)
+	}
+	if n := len(e.list[Duplicate]); n != perReason {
+		t.Errorf("%d examples, want %d", n, perReason)
+	}
+	if subjects(&e, "999", Duplicate) != "0" || subjects(&e, "QUIET", Duplicate) != "" {
+		t.Error("other accounts than the latest have examples")
+	}
+}
+
+// Texts of strangers take no more room than stated.
+func TestTextsAreCut(t *testing.T) {
+	var e Examples
+	long := strings.Repeat("x", 4000)
+	NewLedger("A", &e).Keep(PublishDenied, &Example{Time: time.Unix(1000, 0), Subject: long, From: &Party{Name: long}, To: &Party{Name: long}})
+	if x := e.ByAccount()["A"]["publish_denied"][0]; len(x.Subject) != 128 || len(x.From.Name) != 64 || len(x.To.Name) != 64 {
+		t.Errorf("the example has %d, %d and %d bytes", len(x.Subject), len(x.From.Name), len(x.To.Name))
+	}
+}

@@ -1,0 +1,117 @@
+package link
+
+import (
+	"net"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/netx"
+)
+
+// Acceptor owns the listener for links of one kind. Their dialers also run until it is stopped.
+type Acceptor struct {
+	// Immutable after construction.
+	broker  *core.Broker
+	network netx.Network
+	host    string
+	port    int // as configured, -1 for any
+	stop    chan struct{}
+
+	mu       sync.Mutex // guards the field below
+	listener net.Listener
+}
+
+// NewAcceptor makes an acceptor. It opens nothing.
+func NewAcceptor(b *core.Broker, n netx.Network, host string, port int) *Acceptor {
+	return &Acceptor{broker: b, network: n, host: host, port: port, stop: make(chan struct{})}
+}
+
+// Open opens the port.
+func (a *Acceptor) Open() error {
+	l, err := a.network.Listen(netx.Join(a.host, max(a.port, 0)))
+	if err != nil {
+		return err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.listener = l
+	return nil
+}
+
+// acceptPause is the wait after a failed accept.
+const acceptPause = 100 * time.Millisecond
+
+// Serve accepts connections and serves each on its own goroutine, named after the kind
+// of link.
+func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
+	a.broker.Go("accept "+kind, func() {
+		l := a.Listener()
+		for {
+			nc, err := l.Accept()
+			if err == nil {
+				a.broker.Go(kind, func() { serve(nc) })
+				continue
+			}
+			if !a.Pause(acceptPause) {
+				return
+			}
+			a.broker.Log().Errorf("Accept %s: %v", kind, err)
+		}
+	})
+}
+
+// Stop closes the port and ends all pauses. The broker closes the connections.
+func (a *Acceptor) Stop() {
+	close(a.stop)
+	if l := a.Listener(); l != nil {
+		if err := l.Close(); err != nil {
+			a.broker.Log().Debugf("Close listener at %s: %v", l.Addr(), err)
+		}
+	}
+}
+
+// Stopped reports whether Stop was called.
+func (a *Acceptor) Stopped() bool {
+	select {
+	case <-a.stop:
+		return true
+	default:
+		return false
+	}
+}
+
+// Pause waits for d and returns true, or returns false as soon as Stop is called.
+func (a *Acceptor) Pause(d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-a.stop:
+		return false
+	}
+}
+
+// Listener returns the port's listener, nil where none is open.
+func (a *Acceptor) Listener() net.Listener {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.listener
+}
+
+// Addr returns the port's address, nil where none is open.
+func (a *Acceptor) Addr() net.Addr {
+	if l := a.Listener(); l != nil {
+		return l.Addr()
+	}
+	return nil
+}
+
+// Port returns the port's number, as configured until it is open.
+func (a *Acceptor) Port() int {
+	if tcp, ok := a.Addr().(*net.TCPAddr); ok {
+		return tcp.Port
+	}
+	return a.port
+}

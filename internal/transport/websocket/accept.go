@@ -1,0 +1,210 @@
+package websocket
+
+import (
+	"bufio"
+	"crypto/sha1" //nolint:gosec // what the protocol asks for; it protects nothing
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gobwas/httphead"
+	"github.com/gobwas/ws"
+	"github.com/gobwas/ws/wsflate"
+
+	"github.com/midge-nats/midge/internal/base/netx"
+)
+
+// maxHead bounds a request's head, cookies included, in bytes.
+const maxHead = 32 << 10
+
+// Rules are how handshakes are answered. Immutable.
+type Rules struct {
+	TLS         *tls.Config // nil for none
+	TLSTimeout  time.Duration
+	Timeout     time.Duration // for receiving the whole head of a request
+	SameOrigin  bool
+	Origins     Origins  // others that are allowed; empty for any
+	Cookies     []string // names of those to keep
+	Headers     http.Header
+	Compression bool
+	MaxMessage  int64 // in bytes, decompressed
+}
+
+// ErrTLS marks the errors of the TLS handshake.
+var ErrTLS = errors.New("tls handshake")
+
+// refusal is the answer to a request that is refused.
+type refusal struct {
+	status int
+	text   string
+}
+
+// Error returns the reference's text.
+func (r *refusal) Error() string { return r.text }
+
+// noMasking is the header by which leafnodes agree not to mask frames. Masking protects
+// proxies from malicious pages in browsers, and costs time. [leafnode.md 4]
+const noMasking = "Nats-No-Masking"
+
+// Accept does the handshake on a new socket. It returns an error if the client takes too long
+// or its request is invalid or not allowed; the caller then closes the socket.
+func (r *Rules) Accept(nc net.Conn) (*Conn, error) {
+	if r.TLS != nil {
+		tc := tls.Server(nc, r.TLS)
+		if err := netx.Handshake(tc, r.TLSTimeout); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrTLS, err)
+		}
+		nc = tc
+	}
+	if err := nc.SetDeadline(time.Now().Add(r.Timeout)); err != nil {
+		return nil, err
+	}
+	src := bufio.NewReaderSize(io.LimitReader(nc, maxHead), readBuffer)
+	req, err := http.ReadRequest(src)
+	if err != nil {
+		return nil, fmt.Errorf("read request: %w", withoutInput(err))
+	}
+	if e := r.checkRequest(req); e != nil {
+		_ = e.answer(nc) // the connection ends anyway
+		return nil, e
+	}
+	a := agreement{side: ws.StateServerSide, masked: req.Header.Get(noMasking) != "true", maxMessage: r.MaxMessage}
+	a.deflate = r.Compression && offersDeflate(req.Header)
+	if err := r.switchProtocols(nc, req, a); err != nil {
+		return nil, err
+	}
+	if a.early, err = src.Peek(src.Buffered()); err != nil {
+		return nil, err
+	}
+	c := newConn(nc, a)
+	c.Path = req.URL.Path
+	c.cookies = r.keptCookies(req)
+	return c, nc.SetDeadline(time.Time{})
+}
+
+// checkRequest returns why a request is refused, nil if it is valid.
+func (r *Rules) checkRequest(req *http.Request) *refusal {
+	bad := func(text string) *refusal { return &refusal{http.StatusBadRequest, text} }
+	switch {
+	case req.Method != http.MethodGet:
+		return &refusal{http.StatusMethodNotAllowed, "request method must be GET"}
+	case req.Host == "":
+		return bad("'Host' missing in request")
+	case !hasToken(req.Header, "Upgrade", "websocket"):
+		return bad("invalid value for header 'Upgrade'")
+	case !hasToken(req.Header, "Connection", "upgrade"):
+		return bad("invalid value for header 'Connection'")
+	case req.Header.Get("Sec-Websocket-Key") == "":
+		return bad("key missing")
+	case !hasToken(req.Header, "Sec-Websocket-Version", "13"):
+		return bad("invalid version")
+	}
+	if err := r.checkOrigin(req); err != nil {
+		return &refusal{http.StatusForbidden, "origin not allowed: " + err.Error()}
+	}
+	return nil
+}
+
+// answer sends the refusal as an HTTP response.
+func (r *refusal) answer(nc net.Conn) error {
+	text := http.StatusText(r.status) + "\n"
+	resp := http.Response{
+		StatusCode: r.status, ProtoMajor: 1, ProtoMinor: 1, Close: true,
+		Header: http.Header{
+			"Content-Type": {"text/plain; charset=utf-8"}, "Sec-Websocket-Version": {"13"}, "X-Content-Type-Options": {"nosniff"},
+		},
+		Body: io.NopCloser(strings.NewReader(text)), ContentLength: int64(len(text)),
+	}
+	return resp.Write(nc)
+}
+
+// acceptKey proves that a server understands the protocol. [RFC 6455 4.2.2]
+func acceptKey(key string) string {
+	sum := sha1.Sum([]byte(key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
+
+// switchProtocols sends the response that accepts the request.
+func (r *Rules) switchProtocols(nc net.Conn, req *http.Request, a agreement) error {
+	var b strings.Builder
+	b.WriteString("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: " +
+		acceptKey(req.Header.Get("Sec-Websocket-Key")) + "\r\n")
+	if a.deflate {
+		b.WriteString("Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover\r\n")
+	}
+	if !a.masked {
+		b.WriteString(noMasking + ": true\r\n")
+	}
+	if err := r.Headers.Write(&b); err != nil {
+		return err
+	}
+	b.WriteString("\r\n")
+	_, err := io.WriteString(nc, b.String())
+	return err
+}
+
+// offersDeflate reports whether one of the offers can be accepted as it is.
+func offersDeflate(h http.Header) bool {
+	e := wsflate.Extension{Parameters: agreed}
+	for _, line := range h.Values("Sec-Websocket-Extensions") {
+		offers, ok := httphead.ParseOptions([]byte(line), nil)
+		if !ok {
+			return false
+		}
+		for _, o := range offers {
+			// An invalid offer is ignored.
+			if _, err := e.Negotiate(o); err == nil {
+				if _, taken := e.Accepted(); taken {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// hasToken reports whether a header lists a word, in any case.
+func hasToken(h http.Header, name, word string) bool {
+	for _, line := range h.Values(name) {
+		for token := range strings.SplitSeq(line, ",") {
+			if strings.EqualFold(strings.TrimSpace(token), word) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// keptCookies returns the cookies that the rules name.
+func (r *Rules) keptCookies(req *http.Request) map[string]string {
+	if len(r.Cookies) == 0 {
+		return nil
+	}
+	kept := make(map[string]string)
+	for _, c := range req.Cookies() {
+		if slices.Contains(r.Cookies, c.Name) {
+			kept[c.Name] = c.Value
+		}
+	}
+	return kept
+}
+
+// errNotHTTP stands for the errors of net/http that quote the input.
+var errNotHTTP = errors.New("malformed HTTP request")
+
+// withoutInput returns the error of reading a request without the offending line, which may be a
+// cookie, or the CONNECT of a client that has the wrong port.
+func withoutInput(err error) error {
+	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return err
+	}
+	return errNotHTTP
+}

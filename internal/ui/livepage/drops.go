@@ -1,0 +1,89 @@
+package livepage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// DropView is how many messages of an account all servers have discarded for one reason.
+type DropView struct {
+	Account  string        `json:"account"`
+	Reason   string        `json:"reason"` // as in metrics
+	Text     string        `json:"text"`   // what it means, "" for that of a newer server
+	Messages int64         `json:"messages"`
+	Last     []ExampleView `json:"last"` // the latest one first
+}
+
+// ExampleView is one discarded message, or several that were lost at once.
+type ExampleView struct {
+	Time     time.Time `json:"time"`     // by the server's clock
+	Subject  string    `json:"subject"`  // "" if it is not known
+	Messages int64     `json:"messages"` // 0 for one
+	From     string    `json:"from"`     // "" if it is not known
+	User     string    `json:"user"`     // who sent it, "" if that is not known
+	To       string    `json:"to"`
+	Server   string    `json:"server"`
+}
+
+// dropsOf adds up what servers have discarded. What was lost last comes first.
+func dropsOf(all []*server) []DropView {
+	type key struct{ account, reason string }
+	sums := make(map[key]*DropView)
+	for _, s := range all {
+		for _, l := range s.dropz.Ledgers {
+			for reason, n := range l.Dropped {
+				v := sums[key{l.Account, reason}]
+				if v == nil {
+					v = &DropView{Account: tracepage.Clean(l.Account), Reason: tracepage.Clean(reason), Text: drops.Explain(reason), Last: []ExampleView{}}
+					sums[key{l.Account, reason}] = v
+				}
+				v.Messages += n
+				for _, x := range l.Last[reason] {
+					v.Last = append(v.Last, exampleView(&x, s.Name))
+				}
+			}
+		}
+	}
+	list := make([]DropView, 0, len(sums))
+	for _, v := range sums {
+		slices.SortStableFunc(v.Last, func(a, b ExampleView) int { return b.Time.Compare(a.Time) })
+		v.Last = v.Last[:min(len(v.Last), mostExamples)]
+		list = append(list, *v)
+	}
+	slices.SortFunc(list, func(a, b DropView) int {
+		return cmp.Or(b.latest().Compare(a.latest()), compareNames(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
+	})
+	return list
+}
+
+// latest returns when the last message was lost, as far as there is an example.
+func (v *DropView) latest() time.Time {
+	if len(v.Last) == 0 {
+		return time.Time{}
+	}
+	return v.Last[0].Time
+}
+
+func exampleView(x *drops.Example, server string) ExampleView {
+	v := ExampleView{Time: x.Time, Subject: tracepage.Clean(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: tracepage.Clean(server)}
+	if x.From != nil {
+		v.User = tracepage.Clean(x.From.User)
+	}
+	return v
+}
+
+// partyName returns how a connection or stream is called, "" for nobody.
+func partyName(p *drops.Party) string {
+	switch {
+	case p == nil:
+		return ""
+	case p.Name == "":
+		return tracepage.Clean(fmt.Sprintf("%s %d", p.Kind, p.ID))
+	}
+	return tracepage.Clean(p.Name)
+}

@@ -1,0 +1,100 @@
+package livepage
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// The kinds of links, with the names that traces use.
+const (
+	byRoute    = "route"
+	byGateway  = "gateway"
+	byLeafnode = "leafnode"
+)
+
+// passing is the number of pending bytes that a connection may have without being shown as slow:
+// less than a server writes at once. The page's own requests are among them.
+const passing = 16 << 10
+
+// linker merges what the two servers of each link report.
+type linker struct {
+	view   *View
+	byID   map[string]int
+	byName map[string]int
+	links  map[LinkView]*LinkView // by both ends and kind
+}
+
+// linksOf returns the links of servers, which have the same indexes in the view. It adds leafnodes
+// that do not answer, such as those with another system account, to the view. Links with pending
+// bytes come first.
+func (v *View) linksOf(shown []*server) []LinkView {
+	l := &linker{view: v, byID: make(map[string]int), byName: make(map[string]int), links: make(map[LinkView]*LinkView)}
+	for i, s := range shown {
+		l.byID[s.ID], l.byName[s.Name] = i, i
+	}
+	for i, s := range shown {
+		for _, r := range s.routez.Routes {
+			if to, ok := l.byID[r.ID]; ok {
+				l.addLink(i, to, byRoute, r.RTT, r.Pending)
+			}
+		}
+		for _, g := range s.gatewayz.Gateways {
+			if to, ok := l.byID[g.Connection.ID]; ok {
+				l.addLink(i, to, byGateway, g.Connection.RTT, g.Connection.Pending)
+			}
+		}
+		for _, f := range s.leafz.Leafs {
+			if to, ok := l.leafnode(f.Name); ok {
+				l.addLink(i, to, byLeafnode, f.RTT, 0)
+			}
+		}
+	}
+	list := make([]LinkView, 0, len(l.links))
+	for _, link := range l.links {
+		list = append(list, *link)
+	}
+	slices.SortFunc(list, func(a, b LinkView) int {
+		return cmp.Or(cmp.Compare(b.Pending, a.Pending), a.compare(&b))
+	})
+	return list
+}
+
+// leafnode returns the index of the server at the other end of a leafnode connection.
+func (l *linker) leafnode(name string) (int, bool) {
+	if at, ok := l.byName[name]; ok {
+		return at, true
+	}
+	if name == "" || len(l.view.Servers) >= maxShownServers {
+		return 0, false
+	}
+	l.byName[name] = len(l.view.Servers)
+	l.view.Servers = append(l.view.Servers, ServerView{Name: tracepage.Clean(name), In: -1, Out: -1, Outside: true})
+	return l.byName[name], true
+}
+
+// addLink adds a connection to the link of its servers.
+func (l *linker) addLink(from, to int, kind, rtt string, pending int64) {
+	if from == to {
+		return
+	}
+	key := LinkView{From: min(from, to), To: max(from, to), Kind: kind}
+	link := l.links[key]
+	if link == nil {
+		link = &LinkView{From: key.From, To: key.To, Kind: kind}
+		l.links[key] = link
+	}
+	if d, err := time.ParseDuration(rtt); err == nil {
+		link.RTT = max(link.RTT, float64(d)/float64(time.Millisecond))
+	}
+	if pending > passing {
+		link.Pending += pending
+	}
+}
+
+// compare orders links by their servers.
+func (l *LinkView) compare(o *LinkView) int {
+	return cmp.Or(cmp.Compare(l.From, o.From), cmp.Compare(l.To, o.To), cmp.Compare(l.Kind, o.Kind))
+}

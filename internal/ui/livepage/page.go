@@ -1,0 +1,104 @@
+package livepage
+
+import (
+	_ "embed"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// The files of the page.
+var (
+	//go:embed page.html
+	pageHTML string
+	//go:embed page.css
+	pageCSS string
+	//go:embed page.js
+	pageJS string
+)
+
+// Survey asks all servers of the system for monitoring pages.
+type Survey interface {
+	// Ask asks for pages by name, each with options that go as JSON.
+	Ask(pages map[string]any) error
+	// Close ends the survey.
+	Close()
+}
+
+// Source begins a survey. What servers answer is given to receive with the name of its page.
+type Source func(receive func(page string, answer []byte)) (Survey, error)
+
+// Watcher receives the traces that accounts have a destination for, until stop is called.
+type Watcher func(receive func(account string, body []byte, encoding string)) (stop func(), err error)
+
+// System is how the page gets its data.
+type System struct {
+	Source Source
+	Watch  Watcher
+	Trace  Tracer
+}
+
+// sendPatience is the write timeout for a view.
+const sendPatience = 10 * time.Second
+
+// Handlers returns the handlers of the page by path. host is the address that the server listens on.
+func Handlers(host string, s System) map[string]http.Handler {
+	h := &hub{source: s.Source, watch: s.Watch}
+	file := func(kind, text string) http.Handler {
+		return &guard{host: host, next: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", kind+"; charset=utf-8")
+			fmt.Fprint(w, text)
+		})}
+	}
+	return map[string]http.Handler{
+		"/ui":          &guard{host: host, next: http.HandlerFunc(addSlash)},
+		"/ui/":         file("text/html", pageHTML),
+		"/ui/page.css": file("text/css", tracepage.Style()+pageCSS),
+		"/ui/page.js":  file("text/javascript", pageJS),
+		"/ui/events":   &guard{host: host, next: http.HandlerFunc(h.serveEvents)},
+		"/ui/trace":    &guard{host: host, next: http.HandlerFunc(h.serveTrace)},
+		"/ui/where":    &guard{host: host, posts: true, next: newWhere(s.Trace)},
+	}
+}
+
+// addSlash redirects to the page's address with a slash at the end, below any base path.
+func addSlash(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Location", "ui/")
+	w.WriteHeader(http.StatusFound)
+}
+
+// serveEvents sends a view whenever there is a new one, until the browser leaves.
+func (h *hub) serveEvents(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodHead {
+		return
+	}
+	l, err := h.addListener()
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	defer h.removeListener(l)
+	w.Header().Set("Content-Type", "text/event-stream")
+	out := http.NewResponseController(w)
+	for {
+		view, next := l.latest()
+		if view != nil {
+			if err := out.SetWriteDeadline(time.Now().Add(sendPatience)); err != nil {
+				return
+			}
+			if _, err := fmt.Fprintf(w, "data: %s\n\n", view); err != nil {
+				return
+			}
+		}
+		if err := out.Flush(); err != nil {
+			return
+		}
+		select {
+		case <-next:
+		case <-r.Context().Done():
+			return
+		}
+	}
+}

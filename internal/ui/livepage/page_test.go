@@ -1,0 +1,364 @@
+package livepage
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// system answers surveys as servers do, at once.
+type system struct {
+	answers map[string][]string // by page
+
+	mu     sync.Mutex // guards the fields below
+	open   int        // surveys
+	asked  int
+	closed chan struct{} // gets a value for each survey that ends
+}
+
+type survey struct {
+	*system
+	receive func(page string, answer []byte)
+}
+
+func (s *system) source(receive func(page string, answer []byte)) (Survey, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open++
+	return &survey{s, receive}, nil
+}
+
+func (s *survey) Ask(pages map[string]any) error {
+	s.mu.Lock()
+	s.asked++
+	s.mu.Unlock()
+	for page := range pages {
+		for _, a := range s.answers[page] {
+			s.receive(page, []byte(a))
+		}
+	}
+	return nil
+}
+
+func (s *survey) Close() {
+	s.mu.Lock()
+	s.open--
+	s.mu.Unlock()
+	s.closed <- struct{}{}
+}
+
+// nobodyTraces returns a watcher without accounts that have a destination.
+func nobodyTraces(func(string, []byte, string)) (func(), error) { return func() {}, nil }
+
+// serve returns the address of a live page, as a server has it below its monitoring pages.
+func serve(t *testing.T, source Source) string {
+	t.Helper()
+	return serveWith(t, source, func(context.Context, Question) (*tracepage.Report, error) { return nil, errors.New("nobody traces") })
+}
+
+// serveWith is serve for pages that trace.
+func serveWith(t *testing.T, source Source, trace Tracer) string {
+	t.Helper()
+	mux := http.NewServeMux()
+	for path, h := range Handlers("broker.example.com", System{Source: source, Watch: nobodyTraces, Trace: trace}) {
+		if path == "/ui/" {
+			path += "{$}"
+		}
+		mux.Handle(path, h)
+	}
+	srv := httptest.NewServer(mux)
+	t.Cleanup(srv.Close)
+	return srv.URL + "/ui/"
+}
+
+// watch opens the page's stream until stop is called. next returns the next view.
+func watch(t *testing.T, url string) (next func() *View, stop func()) {
+	t.Helper()
+	ctx, stop := context.WithCancel(context.Background())
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"events", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { stop(); answer.Body.Close() })
+	if kind := answer.Header.Get("Content-Type"); answer.StatusCode != http.StatusOK || kind != "text/event-stream" {
+		t.Fatalf("the events are %s of type %q", answer.Status, kind)
+	}
+	lines := bufio.NewReader(answer.Body)
+	return func() *View {
+		t.Helper()
+		for {
+			line, err := lines.ReadString('\n')
+			if err != nil {
+				t.Fatal(err)
+			}
+			if text, ok := strings.CutPrefix(line, "data: "); ok {
+				v := new(View)
+				if err := json.Unmarshal([]byte(text), v); err != nil {
+					t.Fatal(err)
+				}
+				return v
+			}
+		}
+	}, stop
+}
+
+// A browser that may reach the server also runs pages of strangers. They must not use it.
+func TestPagesOfOthersAreRefused(t *testing.T) {
+	url := serve(t, (&system{closed: make(chan struct{}, 1)}).source)
+	own := strings.TrimSuffix(strings.TrimPrefix(url, "http://"), "/ui/")
+	for name, c := range map[string]struct {
+		method, host string
+		headers      map[string]string
+		want         int
+	}{
+		"by address":                      {want: 200},
+		"by address of version 6":         {host: "[::1]:8222", want: 200},
+		"by localhost":                    {host: "localhost:8222", want: 200},
+		"by a name of this network":       {host: "broker:8222", want: 200},
+		"by the configured name":          {host: "Broker.example.com:8222", want: 200},
+		"by a name that leads here":       {host: "evil.example:8222", want: 403},
+		"by a name that begins like ours": {host: "broker.example.com.evil.example", want: 403},
+		"by a number and a name":          {host: "127.0.0.1.evil.example", want: 403},
+		"without a name":                  {host: ":8222", want: 403},
+		"from the page itself":            {headers: map[string]string{"Origin": "http://" + own, "Sec-Fetch-Site": "same-origin"}, want: 200},
+		"from another page":               {headers: map[string]string{"Origin": "https://evil.example"}, want: 403},
+		"from a file":                     {headers: map[string]string{"Origin": "null"}, want: 403},
+		"from another port":               {headers: map[string]string{"Origin": "http://127.0.0.1:1"}, want: 403},
+		"typed":                           {headers: map[string]string{"Sec-Fetch-Site": "none", "Sec-Fetch-Mode": "navigate"}, want: 200},
+		"by a link": {headers: map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate",
+			"Sec-Fetch-Dest": "document"}, want: 200},
+		"in a frame": {headers: map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate",
+			"Sec-Fetch-Dest": "iframe"}, want: 403},
+		"as a script": {headers: map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}, want: 403},
+		"to write":    {method: http.MethodPost, want: 405},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, err := http.NewRequestWithContext(t.Context(), c.method, url, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.Host = c.host
+			for k, v := range c.headers {
+				r.Header.Set(k, v)
+			}
+			answer, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer answer.Body.Close()
+			if answer.StatusCode != c.want {
+				t.Errorf("status %d, want %d", answer.StatusCode, c.want)
+			}
+			h := answer.Header
+			if !strings.HasPrefix(h.Get("Content-Security-Policy"), "default-src 'none'") || h.Get("Set-Cookie") != "" || h.Get("Access-Control-Allow-Origin") != "" {
+				t.Errorf("headers %v", h)
+			}
+		})
+	}
+}
+
+// Two servers with a route, one of them with a client that reads slowly and a stream that is
+// behind: all of it is on the page, once for everybody who looks.
+func TestEverybodySeesTheSystem(t *testing.T) {
+	const a, b = `{"server": {"id": "A", "name": "east-1", "cluster": "EAST", "ver": "2.15.3"}, `, `{"server": {"id": "B", "name": "east-2\u202e", "cluster": "EAST"}, `
+	s := &system{closed: make(chan struct{}, 1), answers: map[string][]string{
+		"STATSZ": {a + `"statsz": {"connections": 3, "slow_consumers": 1}}`, b + `"statsz": {"connections": 1}}`, "no JSON", `{"server": {}}`},
+		"ROUTEZ": {a + `"data": {"routes": [{"remote_id": "B", "rtt": "1.5ms", "pending_size": 50000}, {"remote_id": "B", "rtt": "1ms"}]}}`,
+			b + `"data": {"routes": [{"remote_id": "A", "rtt": "2ms", "pending_size": 30000}]}}`},
+		"CONNZ": {a + `"data": {"connections": [{"cid": 7, "name": "<b>report</b>", "pending_bytes": 900}, {"cid": 8}]}}`},
+		"JSZ": {a + `"data": {"account_details": [{"name": "SHOP", "stream_detail": [{"name": "ORDERS", "state": {"messages": 9},
+			"consumer_detail": [{"name": "idle"}, {"name": "packer", "num_pending": 5, "num_ack_pending": 2}]}]}]}}`},
+		"DROPZ": {a + `"data": {"accounts": [{"name": "SHOP", "dropped": {"no_interest": 2, "of_2030": 1}, "last": {"no_interest": [
+			{"time": "2026-12-20T09:30:01Z", "subject": "orders.old", "from": {"kind": "Client", "cid": 7}}]}}]}}`,
+			b + `"data": {"accounts": [{"name": "SHOP", "dropped": {"no_interest": 3}, "last": {"no_interest": [
+			{"time": "2026-12-20T09:30:02Z", "subject": "orders.new", "from": {"kind": "Client", "cid": 8, "name": "shop"}}]}}]}}`},
+	}}
+	url := serve(t, s.source)
+	next, leave := watch(t, url)
+	other, leaveToo := watch(t, url)
+	v := next()
+	if len(v.Servers) != 2 || v.Servers[0].Clients != 3 || v.Servers[0].Slow != 1 || v.Servers[1].Name != "east-2\ufffd" {
+		t.Errorf("servers %+v", v.Servers)
+	}
+	if len(v.Links) != 1 || v.Links[0] != (LinkView{0, 1, byRoute, 2, 80000}) {
+		t.Errorf("links %+v", v.Links)
+	}
+	if len(v.Slow) != 1 || v.Slow[0] != (SlowView{"east-1", "<b>report</b>", 900}) {
+		t.Errorf("slow clients %+v", v.Slow)
+	}
+	if len(v.Streams) != 1 || v.Streams[0].Waiting != 7 || v.Streams[0].Consumers[0] != (ConsumerView{"packer", 5, 2}) {
+		t.Errorf("streams %+v", v.Streams)
+	}
+	if len(v.Drops) != 2 || v.Drops[0].Messages != 5 || v.Drops[0].Text != "nobody subscribes to it" || v.Drops[1].Reason != "of_2030" {
+		t.Errorf("lost messages %+v", v.Drops)
+	} else if last := v.Drops[0].Last; len(last) != 2 || last[0].Subject != "orders.new" || last[0].From != "shop" || last[1].From != "Client 7" {
+		t.Errorf("the last lost messages are %+v", last)
+	}
+	if w := other(); len(w.Servers) != 2 {
+		t.Errorf("the other page has servers %+v", w.Servers)
+	}
+	if s.mu.Lock(); s.open != 1 {
+		t.Errorf("%d surveys are open for two pages", s.open)
+	}
+	s.mu.Unlock()
+	leave()
+	leaveToo()
+	<-s.closed // nobody looks, so nobody is asked
+}
+
+// Only so many pages may be open, and a server that cannot ask others says so.
+func TestListenersAreLimited(t *testing.T) {
+	s := &system{closed: make(chan struct{}, 1)}
+	h := &hub{source: s.source, watch: nobodyTraces}
+	var open []*loop
+	for range maxListeners {
+		l, err := h.addListener()
+		if err != nil {
+			t.Fatal(err)
+		}
+		open = append(open, l)
+	}
+	if _, err := h.addListener(); !errors.Is(err, errFull) {
+		t.Errorf("one page too many gets %v", err)
+	}
+	for _, l := range open {
+		h.removeListener(l)
+	}
+	if <-s.closed; h.loop != nil {
+		t.Error("the loop is still there")
+	}
+	broken := errors.New("no system account")
+	url := serve(t, func(func(string, []byte)) (Survey, error) { return nil, broken })
+	answer, err := http.Get(url + "events")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("without a system account the answer is %s", answer.Status)
+	}
+}
+
+// The page's script gets a list where there is nothing too: before any server has answered, and of
+// one that stands alone.
+func TestSmallSystem(t *testing.T) {
+	var none, one inbox
+	one.add("STATSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "statsz": {}}`))
+	one.add("JSZ", []byte(`{"server": {"id": "A", "name": "alone"}, "data": {"account_details": [{"stream_detail": [{"name": "S"}]}]}}`))
+	one.add("DROPZ", []byte(`{"server": {"id": "A", "name": "alone"}, "data": {"accounts": [{"dropped": {"no_interest": 1}}]}}`))
+	for _, in := range []*inbox{&none, &one} {
+		v := newKnown().update(in, time.Now())
+		v.Traces = new(traces).view()
+		text, err := json.Marshal(v)
+		if err != nil || strings.Contains(string(text), "null") {
+			t.Errorf("%v, the view is %s", err, text)
+		}
+	}
+}
+
+// A large system is shown in part, and the page says that there is more.
+func TestLargeSystem(t *testing.T) {
+	var in inbox
+	for i := range maxShownServers + 50 {
+		in.add("STATSZ", fmt.Appendf(nil, `{"server": {"id": "%d", "name": "n%03d"}, "statsz": {}}`, i, i))
+	}
+	in.add("JSZ", make([]byte, maxAnswerBytes+1))
+	v := newKnown().update(&in, in.answers[0].at)
+	if len(v.Servers) != maxShownServers || len(v.Drawings) != 0 {
+		t.Errorf("%d servers and %d drawings are shown", len(v.Servers), len(v.Drawings))
+	}
+	notes := strings.Join(v.Notes, "\n")
+	for _, want := range []string{"200 of 250 servers are shown.", "A drawing shows 40 servers at most", "1 answer is left out"} {
+		if !strings.Contains(notes, want) {
+			t.Errorf("the notes do not say %q:\n%s", want, notes)
+		}
+	}
+}
+
+// The form is answered by a page for the frame: that of the trace, or why there is none.
+func TestWhereWouldThisGo(t *testing.T) {
+	url := serveWith(t, (&system{}).source, func(_ context.Context, q Question) (*tracepage.Report, error) {
+		if q != (Question{Subject: "orders.new", User: "shop", Password: "p&q"}) {
+			return nil, fmt.Errorf("%q is no subject", q.Subject)
+		}
+		m := &trace.Message{Events: []trace.Event{{Type: trace.InType, Kind: trace.Client, Name: "me"}}}
+		return &tracepage.Report{Root: &link.Node{Message: m}, Subject: q.Subject}, nil
+	})
+	ask := func(form string, headers ...string) (int, http.Header, string) {
+		t.Helper()
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url+"where", strings.NewReader(form))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		for i := 0; i < len(headers); i += 2 {
+			r.Header.Set(headers[i], headers[i+1])
+		}
+		answer, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer answer.Body.Close()
+		text, err := io.ReadAll(answer.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answer.StatusCode, answer.Header, string(text)
+	}
+	status, header, text := ask("subject=orders.new&user=shop&password=p%26q")
+	if status != http.StatusOK || !strings.Contains(text, "<title>orders.new</title>") || !strings.Contains(header.Get("Content-Security-Policy"), "frame-ancestors 'self'") {
+		t.Errorf("status %d, headers %v:\n%s", status, header, text)
+	}
+	if _, _, text := ask("subject=<script>"); !strings.Contains(text, "&lt;script&gt;") || strings.Contains(text, "<script>") {
+		t.Errorf("a wrong subject is answered by\n%s", text)
+	}
+	if _, _, text := ask("subject=" + strings.Repeat("a", maxFormBytes)); !strings.Contains(text, "the form cannot be read") {
+		t.Errorf("a long form is answered by\n%s", text)
+	}
+	if status, _, _ := ask("subject=orders.new", "Origin", "https://evil.example"); status != http.StatusForbidden {
+		t.Errorf("a form of another page gets status %d", status)
+	}
+	if answer, err := http.Get(url + "where?subject=orders.new"); err != nil || answer.StatusCode != http.StatusMethodNotAllowed {
+		t.Errorf("an address with the question is answered by %v, %v", answer, err)
+	} else {
+		answer.Body.Close()
+	}
+}
+
+// Servers stay at their places when something begins to wait on a link between them.
+func TestServersStayOnTheDrawing(t *testing.T) {
+	views := make([]*View, 2)
+	for i := range views {
+		v := &View{Servers: []ServerView{{Name: "a-1", Cluster: "A"}, {Name: "a-2", Cluster: "A"}, {Name: "a-3", Cluster: "A"}, {Name: "b-1", Cluster: "B"}, {Name: "b-2", Cluster: "B"}}}
+		v.Links = []LinkView{{0, 1, byRoute, 1, 0}, {0, 2, byRoute, 1, 0}, {0, 3, byGateway, 1, 0}, {1, 2, byRoute, 1, 0}, {1, 4, byGateway, 1, 0}, {3, 4, byRoute, 1, 0}}
+		if i == 1 { // the last two links are behind, and come first
+			v.Links = append([]LinkView{{1, 4, byGateway, 1, 1 << 20}, {1, 2, byRoute, 1, 1 << 19}}, v.Links[0], v.Links[1], v.Links[2], v.Links[5])
+		}
+		v.draw()
+		views[i] = v
+	}
+	if !slices.Equal(views[0].Drawings[0].Boxes, views[1].Drawings[0].Boxes) {
+		t.Errorf("the servers move from %v to %v", views[0].Drawings[0].Boxes, views[1].Drawings[0].Boxes)
+	}
+	if !slices.ContainsFunc(views[1].Drawings[0].Lines, func(l Line) bool { return l.Link == 0 }) {
+		t.Error("the gateway that most waits on is not on the drawing")
+	}
+}

@@ -1,0 +1,51 @@
+package livepage
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// Somebody who hangs up after a wrong password is not waited for and gets no answer, and the next
+// guess is not checked any sooner.
+func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		guesses := 0
+		hangUp := func() {}
+		form := newWhere(func(context.Context, Question) (*tracepage.Report, error) {
+			guesses++
+			hangUp()
+			return nil, ErrCredentials
+		})
+		ask := func(ctx context.Context) string {
+			w := httptest.NewRecorder()
+			form.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", nil))
+			return w.Body.String()
+		}
+		start := time.Now()
+		for range 100 {
+			ctx, cancel := context.WithCancel(t.Context())
+			hangUp = cancel
+			if answer := ask(ctx); strings.Contains(answer, ErrCredentials.Error()) {
+				t.Fatal("the refusal was sent without delay")
+			}
+			cancel()
+		}
+		if waited := time.Since(start); guesses != maxTraces || waited != 0 {
+			t.Fatalf("%d guesses were checked in %v, want %d at once", guesses, waited, maxTraces)
+		}
+
+		<-time.After(refusalPatience)
+		synctest.Wait()
+		hangUp, start = func() {}, time.Now()
+		if answer := ask(t.Context()); !strings.Contains(answer, ErrCredentials.Error()) || time.Since(start) != refusalPatience {
+			t.Errorf("after %v: %q, want the refusal after %v", time.Since(start), answer, refusalPatience)
+		}
+	})
+}

@@ -1,0 +1,278 @@
+package tracepage
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/ui/diagram"
+)
+
+// Measures of a card, in pixels.
+const (
+	fontSize   = 12
+	lineHeight = 18
+	headHeight = 30
+	cardEdge   = 10 // left and right of its text
+	iconWidth  = 18
+	mostLines  = 8 // further lines are only in the waterfall
+)
+
+// The sizes of drawings: for a screen or a sheet of paper, and for a phone.
+var (
+	wideSpace   = diagram.Space{BoxWidth: 184, Width: 1060, Height: 1000}
+	narrowSpace = diagram.Space{BoxWidth: 150, Width: 370}
+)
+
+// icons are the SVG paths of the icons in front of lines, centred on 0,0.
+var icons = map[string]string{
+	"mapping": "M-5 0h9M1-3l3 3-3 3",
+	"account": "M-5-4h6v8h-6zM-1 0h6M3-2l2 2-2 2",
+	"stream":  "M-5-3a5 2 0 0 1 10 0v6a5 2 0 0 1-10 0zM-5-3a5 2 0 0 0 10 0",
+	"client":  "M-4 0a4 4 0 1 0 8 0a4 4 0 1 0-8 0z",
+	"queue":   "M-5-1a3 3 0 1 0 6 0a3 3 0 1 0-6 0zM1-4a3 3 0 0 1 0 6",
+	"fault":   "M-4-4l8 8M4-4l-8 8",
+}
+
+// line is a line of a card.
+type line struct {
+	X, Y       int
+	Icon, Path string // class and shape
+	Text, Full string
+}
+
+// card is a server on the drawing, or the program that published.
+type card struct {
+	diagram.Rect
+	Class      string
+	Name, Full string
+	Time       string
+	Visits     string // to the server, by their numbers
+	Target     string // the step that it links to
+	Lines      []line
+	id         string // of the server, "" if unknown
+}
+
+// hop is a line on the drawing from one card to another.
+type hop struct {
+	Visit, From int // From is the visit before
+	Class       string
+	Path, Arrow string
+	Full        string
+}
+
+// frame is a cluster.
+type frame struct {
+	diagram.Rect
+	Name string
+}
+
+// drawing shows the servers and the path of the message between them.
+type drawing struct {
+	Width, Height int
+	Title         string
+	Class         string
+	Linked        bool // cards lead to steps of the page
+	Frames        []frame
+	Hops          []hop
+	Cards         []card
+}
+
+// artist makes a drawing of a waterfall.
+type artist struct {
+	*waterfall
+	space  diagram.Space
+	cards  []card
+	boxes  []diagram.Box
+	links  []diagram.Link
+	byID   map[string]int
+	byName map[string]int
+	cardOf []int // by visit
+}
+
+// draw returns the drawing for a screen of this size.
+func (w *waterfall) draw(r *Report, space diagram.Space) *drawing {
+	a := &artist{waterfall: w, space: space, byID: make(map[string]int), byName: make(map[string]int)}
+	in := r.Root.Message.Ingress()
+	publisher := cmp.Or(in.Name, fmt.Sprintf("%v %d", in.Kind, in.CID))
+	a.addCard(card{Class: "publisher", Name: publisher, Target: "s0", Lines: []line{{Icon: "quiet", Text: r.Subject}}}, "")
+	for i := range w.visits {
+		a.drawVisit(i)
+	}
+	for _, s := range w.steps {
+		a.addStep(s)
+	}
+	for i := range a.cards {
+		a.boxes[i].Height = a.layOut(&a.cards[i])
+	}
+	return a.placeAll(diagram.Place(a.boxes, a.links, space))
+}
+
+func (a *artist) addCard(c card, cluster string) int {
+	a.cards, a.boxes = append(a.cards, c), append(a.boxes, diagram.Box{Group: cluster})
+	return len(a.cards) - 1
+}
+
+// drawVisit adds the hop to a server, and a card for the server if it has none.
+func (a *artist) drawVisit(i int) {
+	v := &a.visits[i]
+	id, name := "", v.server()
+	if v.node != nil {
+		id = v.node.Message.Server.ID
+	}
+	box, ok := a.findCard(id, name)
+	if !ok {
+		box = a.addCard(card{Class: "silent", Name: name, Target: fmt.Sprintf("s%d", i), id: id}, v.cluster)
+		if v.known {
+			a.cards[box].Time = a.timeText(v, v.at)
+		}
+		a.byID[id], a.byName[name] = box, box
+	}
+	c := &a.cards[box]
+	if v.fault == nil && !v.silent() {
+		c.Class = "server"
+	}
+	c.Visits = strings.TrimSpace(fmt.Sprintf("%s %d", c.Visits, i))
+	a.cardOf = append(a.cardOf, box)
+	from := 0
+	if v.from >= 0 {
+		from = a.cardOf[v.from]
+	}
+	link := diagram.Link{From: from, To: box}
+	if v.via != nil {
+		link.Kind = int(v.via.Kind)
+	}
+	a.links = append(a.links, link)
+}
+
+// findCard returns the card of a server, by its name if its trace is missing.
+func (a *artist) findCard(id, name string) (int, bool) {
+	if box, ok := a.byID[id]; ok && id != "" {
+		return box, true
+	}
+	box, ok := a.byName[name]
+	return box, ok && (id == "" || a.cards[box].id == "")
+}
+
+// addStep adds a step to the card of its server.
+func (a *artist) addStep(s step) {
+	c := &a.cards[a.cardOf[s.Visit]]
+	switch {
+	case s.Fault == nil && !s.Arrival:
+		c.Lines = append(c.Lines, line{Icon: s.Icon, Text: s.Label, Full: plain(s.Phrase)})
+	case s.Fault != nil && s.Arrival:
+		c.Lines = append(c.Lines, line{Icon: "fault", Text: s.Fault.Short, Full: s.Fault.Text})
+	case s.Fault != nil:
+		c.Lines = append(c.Lines,
+			line{Icon: "fault", Text: s.Label, Full: plain(s.Phrase) + ": " + s.Fault.Text},
+			line{Icon: "why", Text: s.Fault.Short, Full: s.Fault.Text})
+	}
+}
+
+// layOut fits the texts of a card into its width, and returns its height.
+func (a *artist) layOut(c *card) int {
+	width := float64(a.space.BoxWidth - 2*cardEdge)
+	if c.Time != "" {
+		width -= float64(len([]rune(c.Time)))*fontSize*usualLetter + cardEdge
+	}
+	c.Full = Clean(c.Name)
+	c.Name = fit(c.Full, width/bold)
+	if more := len(c.Lines) - mostLines; more > 1 {
+		c.Lines = append(c.Lines[:mostLines:mostLines], line{Text: fmt.Sprintf("and %d more", more), Icon: "quiet"})
+	}
+	for i := range c.Lines {
+		l := &c.Lines[i]
+		l.Text, l.Full = Clean(l.Text), cmp.Or(l.Full, Clean(l.Text))
+		l.X = cardEdge + iconWidth
+		if l.Icon == "quiet" {
+			l.X = cardEdge
+		}
+		l.Text = fit(l.Text, float64(a.space.BoxWidth-cardEdge-l.X))
+		l.Path = icons[l.Icon]
+		l.Y = headHeight + i*lineHeight + lineHeight/2
+	}
+	if len(c.Lines) == 0 {
+		return headHeight
+	}
+	return headHeight + len(c.Lines)*lineHeight + 6
+}
+
+// placeAll makes the drawing, with everything at the place that the diagram gives it.
+func (a *artist) placeAll(d *diagram.Drawing) *drawing {
+	out := &drawing{Width: d.Width, Height: d.Height, Cards: a.cards}
+	for _, f := range d.Frames {
+		out.Frames = append(out.Frames, frame{f.Rect, fit(Clean(f.Group), float64(f.Width-2*cardEdge)/bold)})
+	}
+	for i := range out.Cards {
+		out.Cards[i].Rect = d.Boxes[i]
+	}
+	for i, way := range d.Links {
+		v := &a.visits[i]
+		h := hop{Visit: i, From: v.from, Class: "client", Path: curve(way, d.Down), Arrow: arrow(way[len(way)-1], d.Down)}
+		h.Full = "to " + Clean(v.server())
+		if v.via != nil {
+			h.Class = v.via.Kind.String()
+			h.Full += " by " + h.Class
+		}
+		if v.fault != nil {
+			h.Class += " fault"
+		}
+		if t, ok := v.travel(); ok {
+			h.Full += " in " + duration(t)
+		}
+		out.Hops = append(out.Hops, h)
+	}
+	return out
+}
+
+// tipLength is the length of the arrowhead at the end of a hop.
+const tipLength = 7
+
+// curve returns the SVG path of a hop up to its arrowhead, with round corners.
+func curve(way []diagram.Point, down bool) string {
+	const radius = 8
+	var b strings.Builder
+	fmt.Fprintf(&b, "M%d %d", way[0].X, way[0].Y)
+	for i := 1; i+1 < len(way); i++ {
+		before, corner, behind := way[i-1], way[i], way[i+1]
+		in, out := toward(corner, before, radius), toward(corner, behind, radius)
+		fmt.Fprintf(&b, "L%d %dQ%d %d %d %d", in.X, in.Y, corner.X, corner.Y, out.X, out.Y)
+	}
+	end := way[len(way)-1]
+	if down {
+		end.Y -= tipLength
+	} else {
+		end.X -= tipLength
+	}
+	fmt.Fprintf(&b, "L%d %d", end.X, end.Y)
+	return b.String()
+}
+
+// toward returns the point between a corner and another one that is far away from the first,
+// but at most half way.
+func toward(corner, other diagram.Point, far int) diagram.Point {
+	step := func(from, to int) int {
+		d := to - from
+		return from + max(-far, min(far, d/2))
+	}
+	return diagram.Point{X: step(corner.X, other.X), Y: step(corner.Y, other.Y)}
+}
+
+// arrow returns the SVG path of the arrowhead.
+func arrow(end diagram.Point, down bool) string {
+	if down {
+		return fmt.Sprintf("M%d %dl-4.5-%dh9z", end.X, end.Y, tipLength)
+	}
+	return fmt.Sprintf("M%d %dl-%d-4.5v9z", end.X, end.Y, tipLength)
+}
+
+// plain returns a phrase as text.
+func plain(phrase []word) string {
+	var parts []string
+	for _, w := range phrase {
+		if w.Text != "" {
+			parts = append(parts, w.Text)
+		}
+	}
+	return strings.Join(parts, " ")
+}

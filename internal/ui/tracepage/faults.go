@@ -1,0 +1,74 @@
+package tracepage
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// fault is why something did not happen, in the words of midge explain.
+type fault struct {
+	Rule  explain.Rule // that decided, "" if it was not the configuration
+	Short string       // for the drawing
+	Text  string
+}
+
+// faults explains the fixed error texts of servers and their streams. [T-31]
+var faults = map[string]fault{
+	trace.NotDeliveredSubscriptionDenied:    {explain.ByPermission, "not permitted", explain.MayNotReceive},
+	trace.NotDeliveredPublishDenied:         {explain.ByPermission, "not permitted", "the connection to this server may not have the subject"},
+	trace.NotDeliveredNoEcho:                {"", "no echo", "it sent the message itself, and wants only those of others"},
+	trace.NotDeliveredSubscriptionClosed:    {"", "unsubscribed", "it had just unsubscribed"},
+	trace.NotDeliveredClientClosed:          {"", "gone", "it had left"},
+	trace.NotDeliveredAutoUnsubscribe:       {"", "has enough", "it has had as many messages as it asked for"},
+	trace.NotDeliveredFastProducer:          {"", "too slow", "it reads too slowly"},
+	trace.NotDeliveredNoSupport:             {"", "cannot trace", "it cannot trace, and the message was only to be traced"},
+	trace.NotDeliveredTooLarge:              {"", "too large", "the message is larger than its max_payload"},
+	trace.NotDeliveredControlLine:           {"", "too long", "subject, reply and queue groups do not fit into its control line"},
+	"maximum messages exceeded":             {"", "full", "it has as many messages as its max_msgs allows"},
+	"maximum bytes exceeded":                {"", "full", "the message does not fit into its max_bytes"},
+	"maximum messages per subject exceeded": {"", "full", "it has as many messages of this subject as its max_msgs_per_subject allows"},
+	trace.NoLeader:                          {"", "no leader", "it has no leader, or its only server is away"},
+	trace.MaxPayload:                        {explain.ByLimit, "too large", "the message is larger than its sender may send"},
+}
+
+// faultOf returns the fault that an event's error means, nil if there is none. An error that
+// only says that the next server is too old to trace is none.
+func faultOf(e *trace.Event) *fault {
+	if e.Error == "" || trace.IsWarning(e.Error) || e.Error == link.Missing {
+		return nil
+	}
+	if f, ok := faults[e.Error]; ok {
+		return &f
+	}
+	if quoted, ok := strings.CutPrefix(e.Error, "Permissions Violation for Publish to "); ok {
+		if subject, err := strconv.Unquote(quoted); err == nil {
+			return &fault{explain.ByPermission, "not permitted", "its sender may not publish to " + strconv.Quote(Clean(subject))}
+		}
+	}
+	return &fault{"", e.Error, Clean(e.Error)} // from a stream, or a newer server
+}
+
+// deadEnd returns why a message did not leave its first server, nil if it did.
+func deadEnd(root *link.Node) *fault {
+	in := root.Message.Ingress()
+	if in.Error != "" || root.Missing {
+		return faultOf(in)
+	}
+	beyond := ""
+	for _, e := range root.Message.Events {
+		switch e.Type {
+		case trace.EgressType, trace.JetStreamType:
+			return nil
+		case trace.ServiceImportType, trace.StreamExportType:
+			beyond = e.Account
+		}
+	}
+	if beyond != "" {
+		return &fault{"", "not seen", "account " + strconv.Quote(Clean(beyond)) + " does not show what is behind its border (allow_trace)"}
+	}
+	return &fault{explain.ByInterest, "no interest", explain.NobodySubscribes}
+}

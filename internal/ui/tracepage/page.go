@@ -1,0 +1,200 @@
+package tracepage
+
+import (
+	"bytes"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"fmt"
+	"html/template"
+	"io"
+	"slices"
+
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// The parts of the page. drawing.css is also part of the SVG file.
+var (
+	//go:embed drawing.css
+	drawingCSS string
+	//go:embed page.css
+	pageCSS string
+	//go:embed page.js
+	pageJS string
+	//go:embed page.html
+	pageHTML string
+	//go:embed drawing.svg
+	drawingSVG string
+)
+
+var templates = template.Must(template.New("page").Parse(pageHTML + drawingSVG))
+
+// Style returns the page's style sheet, for other pages that show the same things.
+func Style() string { return drawingCSS + pageCSS }
+
+// Policy returns the content security policy of the page: its own style and script, and nothing
+// else.
+func Policy() string {
+	return fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'", hash(Style()), hash(pageJS))
+}
+
+// Mark is in the first bytes of each page and picture, by which midge recognizes its own
+// files.
+const Mark = "midge-trace"
+
+// page is what the template shows.
+type page struct {
+	Mark, Policy string
+	Style        template.CSS
+	Script       template.JS
+
+	Title, About string
+	Verdict      verdict
+	Notes        []string
+	Rules        []explain.Step
+	Nearest      []string
+	Drawings     []*drawing
+	Legend       []key
+	Steps        []step
+	End          string // of the time that is shown
+	Later        []laterStep
+	MoreLater    int // than are shown
+	Headers      []header
+	Made         string
+}
+
+// header is one of the message.
+type header struct{ Name, Value string }
+
+// key is an entry of the drawing's legend.
+type key struct{ Class, Way, Path, Text string }
+
+// HTML writes the page.
+func HTML(w io.Writer, r *Report) error {
+	if err := r.check(); err != nil {
+		return err
+	}
+	f := newWaterfall(r)
+	p := &page{
+		Mark: Mark, Style: template.CSS(Style()), Script: template.JS(pageJS),
+		Policy: Policy(),
+		Title:  Clean(r.Subject), About: about(r), Verdict: f.conclude(r), Notes: f.notes(r),
+		Legend: f.legend(), Steps: f.steps, Headers: headers(r),
+	}
+	if !r.Framed {
+		p.Made = "Made by " + r.madeBy() + ". This file is complete: it loads nothing."
+	}
+	if f.end > 0 {
+		p.End = duration(f.end)
+	}
+	p.Later, p.MoreLater = laterSteps(r.Later)
+	if r.Why != nil {
+		p.Rules = rules(r.Why)
+		for _, subject := range r.Why.Nearest {
+			p.Nearest = append(p.Nearest, Clean(subject))
+		}
+	}
+	wide, narrow := f.draw(r, wideSpace), f.draw(r, narrowSpace)
+	wide.Class, narrow.Class = "wide", "narrow"
+	for _, d := range []*drawing{wide, narrow} {
+		d.Title, d.Linked = p.Verdict.Text, true
+		p.Drawings = append(p.Drawings, d)
+	}
+	return execute(w, "page", p)
+}
+
+// madeBy returns the program with its version, where that is known.
+func (r *Report) madeBy() string {
+	if r.Build == "" || r.Build == "unknown" {
+		return "midge"
+	}
+	return "midge " + r.Build
+}
+
+// Conclusion is what became of a message.
+type Conclusion struct {
+	Text    string   // in a sentence
+	Lost    bool     // some receivers did not get it, or there were none
+	Errors  []string // why not, in a word or two each
+	Servers []string // that it passed
+}
+
+// Conclude returns what became of the message. All texts are cleaned.
+func Conclude(r *Report) Conclusion {
+	w := newWaterfall(r)
+	v := w.conclude(r)
+	c := Conclusion{Text: v.Text, Lost: v.Class != "good", Errors: []string{}}
+	for _, s := range w.steps {
+		if s.Fault != nil {
+			c.Errors = append(c.Errors, Clean(s.Fault.Short))
+		}
+	}
+	r.Root.Walk(func(n *link.Node) { c.Servers = append(c.Servers, Clean(n.Message.Server.Name)) })
+	slices.Sort(c.Errors)
+	slices.Sort(c.Servers)
+	c.Errors, c.Servers = slices.Compact(c.Errors), slices.Compact(c.Servers)
+	return c
+}
+
+// about describes the message.
+func about(r *Report) string {
+	text := count(r.Size, "byte", "bytes")
+	if !r.Published.IsZero() {
+		text += ", published at " + r.Published.Format("15:04:05.000 MST on 2 January 2006")
+	}
+	if !r.Delivered {
+		text += ", only traced: nobody has received it and no stream has stored it"
+	}
+	return text
+}
+
+// legend returns an entry for each kind of line and mark in the drawing.
+func (w *waterfall) legend() (list []key) {
+	for _, k := range []trace.Kind{trace.Route, trace.Gateway, trace.Leaf} {
+		if slices.ContainsFunc(w.visits, func(v visit) bool { return v.via != nil && v.via.Kind == k }) {
+			list = append(list, key{Class: "hop " + k.String(), Way: "M-11 0h22", Text: k.String()})
+		}
+	}
+	for _, k := range []key{
+		{Class: "mapping", Text: "mapped to"}, {Class: "account", Text: "into account"}, {Class: "stream", Text: "stream"},
+		{Class: "client", Text: "client"}, {Class: "queue", Text: "client of a queue group"}, {Class: "fault", Text: "not delivered"},
+	} {
+		if slices.ContainsFunc(w.steps, func(s step) bool { return s.mark() == k.Class }) {
+			list = append(list, key{Class: "line " + k.Class, Path: icons[k.Class], Text: k.Text})
+		}
+	}
+	return list
+}
+
+// SVG writes only the drawing, for use in documents.
+func SVG(w io.Writer, r *Report) error {
+	if err := r.check(); err != nil {
+		return err
+	}
+	f := newWaterfall(r)
+	d := f.draw(r, wideSpace)
+	d.Title = fmt.Sprintf("The path of a message on %s. %s", Clean(r.Subject), f.conclude(r).Text)
+	return execute(w, "drawing", struct {
+		*drawing
+		Mark  string
+		Style template.CSS
+	}{d, Mark, template.CSS(drawingCSS)})
+}
+
+// execute writes the result of a template, or nothing if it fails.
+func execute(w io.Writer, name string, data any) error {
+	var b bytes.Buffer
+	if err := templates.ExecuteTemplate(&b, name, data); err != nil {
+		return fmt.Errorf("make the %s: %w", name, err)
+	}
+	_, err := w.Write(b.Bytes())
+	return err
+}
+
+// hash returns the hash by which a content security policy allows a script or style.
+func hash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return "sha256-" + base64.StdEncoding.EncodeToString(sum[:])
+}

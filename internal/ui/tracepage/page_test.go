@@ -1,0 +1,328 @@
+package tracepage
+
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"flag"
+	"fmt"
+	"html"
+	"io"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the picture in docs anew")
+
+var start = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
+
+// message returns the trace of a server: each event comes a millisecond after the one before.
+func message(server, hop string, begin time.Duration, events ...trace.Event) *trace.Message {
+	m := &trace.Message{Server: trace.ServerInfo{Name: server, Cluster: "C"}, Events: events}
+	if hop != "" {
+		m.Request.Header = map[string][]string{trace.HopHeader: {hop}}
+	}
+	for i := range events {
+		events[i].Time = start.Add(begin + time.Duration(i)*time.Millisecond)
+	}
+	return m
+}
+
+func came(kind trace.Kind) trace.Event {
+	return trace.Event{Type: trace.InType, Kind: kind, CID: 5, Name: "shop", Account: "SHOP"}
+}
+
+func client(name, failure string) trace.Event {
+	return trace.Event{Type: trace.EgressType, CID: 6, Name: name, Subscription: "orders.>", Error: failure}
+}
+
+func forward(to, hop, failure string) trace.Event {
+	return trace.Event{Type: trace.EgressType, Kind: trace.Route, Name: to, Hop: hop, Error: failure}
+}
+
+// report makes one of trace messages.
+func report(t *testing.T, list ...*trace.Message) *Report {
+	t.Helper()
+	var c link.Collector
+	for _, m := range list {
+		if !c.Add(m) {
+			t.Fatalf("the trace of %q has no place", m.Server.Name)
+		}
+	}
+	return &Report{Root: c.Root(), Subject: "orders.new", Size: 14, Delivered: true, Published: start, Build: "v1"}
+}
+
+// pageOf returns the page, and its text without marks.
+func pageOf(t *testing.T, r *Report) (page, text string) {
+	t.Helper()
+	var b bytes.Buffer
+	if err := HTML(&b, r); err != nil {
+		t.Fatal(err)
+	}
+	page = b.String()
+	_, body, _ := strings.Cut(page, "<body>")
+	body, _, _ = strings.Cut(body, "<script")
+	text = regexp.MustCompile(`<[^>]*>`).ReplaceAllString(body, " ")
+	return page, strings.Join(strings.Fields(html.UnescapeString(text)), " ")
+}
+
+// The picture in the documentation is that of a recorded demo.
+func TestPictureIsCurrent(t *testing.T) {
+	const file = "../../../docs/trace.svg"
+	data, err := os.ReadFile("testdata/demo.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var recorded struct{ Messages []*trace.Message }
+	if err := json.Unmarshal(data, &recorded); err != nil {
+		t.Fatal(err)
+	}
+	var b bytes.Buffer
+	if err := SVG(&b, report(t, recorded.Messages...)); err != nil {
+		t.Fatal(err)
+	}
+	if *rewrite {
+		if err := os.WriteFile(file, b.Bytes(), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if have, err := os.ReadFile(file); err != nil || !bytes.Equal(have, b.Bytes()) {
+		t.Errorf("%s is not what the recorded trace gives now (%v): run this test with -rewrite", file, err)
+	}
+}
+
+// A server whose clock is behind, and one whose clock is ahead of what can be, get no time
+// that is wrong: the page has the order and the round trip, and says so.
+func TestClocksThatDiffer(t *testing.T) {
+	r := report(t,
+		message("S1", "", 0, came(trace.Client), forward("behind", "1", ""), forward("ahead", "2", ""), forward("right", "3", "")),
+		message("behind", "1", -time.Hour, came(trace.Route), client("billing", "")),
+		message("ahead", "2", time.Hour, came(trace.Route), client("audit", "")),
+		message("right", "3", 5*time.Millisecond, came(trace.Route)))
+	r.Returned = map[string]time.Duration{"1": 8 * time.Millisecond, "2": 9 * time.Millisecond, "3": 9 * time.Millisecond}
+	_, text := pageOf(t, r)
+	for _, want := range []string{
+		"behind in cluster C by route within 8 ms delivered to billing by subscription orders.> + 1 ms",
+		"ahead in cluster C by route within 9 ms",
+		"right in cluster C by route 2 ms 5 ms",
+		"The clocks of ahead, behind and S1 differ",
+		"It took 5 ms in all.",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+	if negative := regexp.MustCompile(`-\d\S*`).FindString(text); negative != "" {
+		t.Errorf("the page has %s", negative)
+	}
+}
+
+// What was not delivered stands where it happened, in the words of midge explain.
+func TestFaultsAreExplained(t *testing.T) {
+	refused := came(trace.Client)
+	refused.Error = trace.PublishDenied("orders.new")
+	for _, c := range []struct {
+		name   string
+		report *Report
+		want   []string
+	}{
+		{"a receiver may not", report(t, message("S1", "", 0, came(trace.Client), client("audit", ""), client("billing", trace.NotDeliveredSubscriptionDenied))),
+			[]string{"Delivered to 1 client, but not to 1 other.", "not delivered to billing by subscription orders.> because " + explain.MayNotReceive}},
+		{"the sender may not", report(t, message("S1", "", 0, refused)),
+			[]string{`Not delivered (permission): its sender may not publish to "orders.new".`}},
+		{"nobody subscribes", report(t, message("S1", "", 0, came(trace.Client))),
+			[]string{"Not delivered (no interest): nobody subscribes to it.", "went no further"}},
+		{"a stream refuses", report(t, message("S1", "", 0, came(trace.Client), trace.Event{Type: trace.JetStreamType, Stream: "ORDERS", Error: "msgid is duplicate"})),
+			[]string{"not stored in stream ORDERS because msgid is duplicate"}},
+		{"an old server", report(t, message("S1", "", 0, came(trace.Client), forward("old", "1", trace.NotDeliveredNoSupport), forward("older", "2", trace.DeliveredNoSupport))),
+			[]string{"not sent on to old by route because it cannot trace, and the message was only to be traced", "older in cluster C by route (it cannot trace: what it did is not known)"}},
+		{"a trace is lost", report(t, message("S1", "", 0, came(trace.Client), forward("S2", "1", ""))),
+			[]string{"S2 in cluster C by route (no trace came from it)", "No trace came from S2."}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			_, text := pageOf(t, c.report)
+			for _, want := range c.want {
+				if !strings.Contains(text, want) {
+					t.Errorf("no %q in\n%s", want, text)
+				}
+			}
+		})
+	}
+}
+
+// The answer of a server or configuration names the rule and its place.
+func TestPageHasTheAnswerOfExplain(t *testing.T) {
+	r := report(t, message("S1", "", 0, came(trace.Client)))
+	because := explain.Step{Text: "nobody subscribes to <it>", At: "shop.conf:7:8"}
+	r.Why = &explain.Answer{Verdict: explain.NotDelivered, Rule: explain.ByInterest, Because: &because, Notes: []explain.Step{because},
+		Steps: []explain.Step{{Text: "account SHOP maps it"}}, Nearest: []string{"order.*"}}
+	_, text := pageOf(t, r)
+	for _, want := range []string{"Not delivered (no interest): nobody subscribes to <it>.", "see shop.conf:7:8", "account SHOP maps it", "Similar subjects that somebody subscribes to: order.*"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
+
+// checkXML parses a picture, and returns how many elements of each class it has.
+func checkXML(t *testing.T, picture []byte) map[string]int {
+	t.Helper()
+	classes := make(map[string]int)
+	for d := xml.NewDecoder(bytes.NewReader(picture)); ; {
+		token, err := d.Token()
+		if errors.Is(err, io.EOF) {
+			return classes
+		}
+		if err != nil {
+			t.Fatalf("the picture is no XML: %v\n%s", err, picture)
+		}
+		e, ok := token.(xml.StartElement)
+		if !ok {
+			continue
+		}
+		if e.Name.Local == "script" || e.Name.Local == "a" {
+			t.Fatalf("the picture has a %s:\n%s", e.Name.Local, picture)
+		}
+		for _, a := range e.Attr {
+			if a.Name.Local == "class" {
+				class, _, _ := strings.Cut(a.Value, " ")
+				classes[class]++
+			}
+		}
+	}
+}
+
+// Names are text, in the page and in the picture, whatever they hold, and times are never
+// negative, whatever the servers say.
+func FuzzPage(f *testing.F) {
+	for _, name := range []string{`<script>alert(1)</script>`, `"><svg onload=alert(1)>`, `</style></title>`, "\x00\x1b[2J\u202e\ufffe", "{{.}}", "الطلبات", "&amp;'`"} {
+		f.Add(name, "x", int64(-5), int64(7), 1)
+	}
+	f.Add("", "x", int64(0), int64(0), 0)
+	f.Fuzz(func(t *testing.T, a, b string, early, late int64, kind int) {
+		odd := forward(a, "2", b)
+		odd.Kind = trace.Kind(kind)
+		first := message(a, "", time.Duration(early), came(trace.Client), client(a, b), client("", ""), forward(b, "1", ""), odd,
+			trace.Event{Type: trace.JetStreamType, Stream: a, StoredSubject: b}, trace.Event{Type: trace.ServiceImportType, Account: a, To: b})
+		first.Server.Cluster = b
+		first.Request.Header = map[string][]string{a: {b}, "Authorization": {"hunter2"}}
+		first.Events[2].Time = time.Unix(0, late)
+		r := report(t, first, message(b, "1", time.Duration(late), came(trace.Route), client(b, a)))
+		r.Subject = a
+		r.Returned = map[string]time.Duration{"1": time.Duration(early)}
+		page, _ := pageOf(t, r)
+		if strings.Count(page, "<script") != 1 || strings.Contains(page, "hunter2") || strings.ContainsAny(page, "\x00\x1b\u202e") {
+			t.Fatalf("the page has what it should not:\n%s", page)
+		}
+		for _, cell := range regexp.MustCompile(`<td class="time[^>]*>[^<]*`).FindAllString(page, -1) {
+			if strings.Contains(cell, ">-") {
+				t.Fatalf("a negative time: %s", cell)
+			}
+		}
+		var picture bytes.Buffer
+		if err := SVG(&picture, r); err != nil {
+			t.Fatal(err)
+		}
+		checkXML(t, picture.Bytes())
+		// The same where only a stream hears of the message.
+		pageOf(t, report(t, message(a, "", 0, came(trace.Client), trace.Event{Type: trace.JetStreamType, Stream: a, Error: b})))
+	})
+}
+
+// Whatever way a message takes, each hop is on the drawing, and each server once.
+func TestEveryHopIsOnTheDrawing(t *testing.T) {
+	from, to := seedtest.Range(50)
+	for seed := from; seed < to; seed++ {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		all, servers := []*trace.Message{message("S0", "", 0, came(trace.Client))}, map[string]bool{"S0": true}
+		for range rnd.IntN(40) {
+			sender := all[rnd.IntN(len(all))]
+			name := fmt.Sprint("S", rnd.IntN(30))
+			hop := strings.TrimPrefix(fmt.Sprintf("%s.%d", sender.Hop(), len(sender.Events)), ".")
+			if strings.Count(hop, ".") > 10 {
+				continue
+			}
+			sender.Events = append(sender.Events, forward(name, hop, ""))
+			m := message(name, hop, time.Duration(rnd.IntN(1000)), came(trace.Route))
+			m.Server.Cluster = fmt.Sprint("C", name[len(name)-1:])
+			all, servers[name] = append(all, m), true
+		}
+		var picture bytes.Buffer
+		if err := SVG(&picture, report(t, all...)); err != nil {
+			t.Fatal(err)
+		}
+		if got := checkXML(t, picture.Bytes()); got["hop"] != len(all) || got["card"] != len(servers)+1 {
+			t.Fatalf("seed %d: %d hops and %d cards, want %d, and %d with the publisher", seed, got["hop"], got["card"], len(all), len(servers)+1)
+		}
+	}
+}
+
+// Pages have a limit, which the error names.
+func TestLimits(t *testing.T) {
+	first := message("S1", "", 0, came(trace.Client))
+	for i := range MaxServers {
+		first.Events = append(first.Events, forward(fmt.Sprint("S", i+2), fmt.Sprint(i+1), ""))
+	}
+	if err := HTML(io.Discard, report(t, first)); err == nil || !strings.Contains(err.Error(), "passed 301 servers, and a page shows 300 at most") {
+		t.Errorf("301 servers: %v", err)
+	}
+	first.Events = first.Events[:MaxServers]
+	if err := HTML(io.Discard, report(t, first)); err != nil {
+		t.Errorf("300 servers: %v", err)
+	}
+	first.Events = first.Events[:1]
+	for range MaxSteps {
+		first.Events = append(first.Events, client("c", ""))
+	}
+	if err := SVG(io.Discard, report(t, first)); err == nil || !strings.Contains(err.Error(), "5001 events") {
+		t.Errorf("too many events: %v", err)
+	}
+}
+
+func TestDuration(t *testing.T) {
+	for d, want := range map[time.Duration]string{
+		0: "0", 7: "7 ns", 7260: "7.26 µs", 123456: "123 µs", 1060000: "1.06 ms", 15400000: "15.4 ms", 999960000: "1000 ms", 2 * time.Second: "2 s",
+	} {
+		if got := duration(d); got != want {
+			t.Errorf("%d ns is %q, want %q", d, got, want)
+		}
+	}
+}
+
+// A consumer gets the message again and again, and gives up: each line says which time it is, and
+// names are only text.
+func TestPageShowsWhatCameLater(t *testing.T) {
+	at := time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
+	r := &Report{Subject: "orders.new", Root: &link.Node{Message: &trace.Message{Events: []trace.Event{{Type: trace.InType, Kind: trace.Client}}}}}
+	for n, kind := range []string{"deliver", "redeliver", "max_deliveries", "<new>"} {
+		r.Later = append(r.Later, Later{Time: at.Add(time.Duration(n) * time.Minute), Type: kind, Server: "A", Stream: "ORDERS", Seq: 7, Consumer: "<b>", Deliveries: uint64(n + 1)})
+	}
+	var page strings.Builder
+	if err := HTML(&page, r); err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")), " ")
+	for _, want := range []string{
+		"delivered to consumer &lt;b&gt; 7 of stream ORDERS on A 09:30:00.000", "delivered again to consumer &lt;b&gt; for the 2nd time 7 of stream ORDERS on A 09:31:00.000",
+		"not delivered again to consumer &lt;b&gt; which has had it as often as it may", "&lt;new&gt; by consumer",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the page does not say %q:\n%s", want, text)
+		}
+	}
+	for n, want := range map[uint64]string{1: "1st", 2: "2nd", 3: "3rd", 11: "11th", 22: "22nd", 112: "112th"} {
+		if got := ordinal(n); got != want {
+			t.Errorf("%d is written %s, want %s", n, got, want)
+		}
+	}
+}

@@ -1,0 +1,243 @@
+package tracepage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/trace"
+)
+
+// word is a part of a phrase: the page's own text, or a name from the trace.
+type word struct {
+	Text string
+	Name bool
+}
+
+// say makes a phrase of alternating words and names, beginning with a word. A word whose name
+// is empty is left out.
+func say(parts ...string) (phrase []word) {
+	for i := 0; i < len(parts); i += 2 {
+		if i+1 == len(parts) {
+			return append(phrase, word{Text: parts[i]})
+		}
+		if parts[i+1] != "" {
+			phrase = append(phrase, word{Text: parts[i]}, word{Clean(parts[i+1]), true})
+		}
+	}
+	return phrase
+}
+
+// bar is a period of time in the waterfall, in thousandths of the whole.
+type bar struct {
+	Class       string
+	From, Width int
+}
+
+// step is a line of the waterfall.
+type step struct {
+	Visit   int    // that it is part of
+	Arrival bool   // at a server
+	Icon    string // what happened
+	Label   string // in the drawing, which has less room
+	Phrase  []word
+	Fault   *fault
+	Depth   int
+	Hop     string // how long the message took to get there
+	At      string // when, since it entered the first server
+	Bars    []bar
+}
+
+// Indent returns the step's level of indentation, for which the page has styles.
+func (s *step) Indent() int { return min(s.Depth, 5) }
+
+// mark returns the class of the step's icon.
+func (s *step) mark() string {
+	if s.Fault != nil {
+		return "fault"
+	}
+	return s.Icon
+}
+
+// waterfall is the list of steps, made from the visits.
+type waterfall struct {
+	*clocks
+	visits    []visit
+	end       time.Duration // of the last event
+	traceOnly bool
+	why       *explain.Answer
+	steps     []step
+}
+
+func newWaterfall(r *Report) *waterfall {
+	w := &waterfall{clocks: readClocks(r.Root, r.Returned), traceOnly: !r.Delivered, why: r.Why}
+	w.visits = visitAll(r.Root, w.clocks)
+	for _, v := range w.visits {
+		w.end = max(w.end, v.at)
+		if v.node != nil {
+			for i := range v.node.Message.Events {
+				w.end = max(w.end, w.at(v.node, &v.node.Message.Events[i]))
+			}
+		}
+	}
+	for i := range w.visits {
+		w.addArrival(i)
+		w.addEvents(i)
+	}
+	return w
+}
+
+// addEvents adds steps for what a server did with the message, except forwarding it, in order
+// of time.
+func (w *waterfall) addEvents(i int) {
+	v := &w.visits[i]
+	if v.node == nil {
+		return
+	}
+	var own []*trace.Event
+	for j := range v.node.Message.Events {
+		if e := &v.node.Message.Events[j]; e.Type != trace.InType && !isForward(e) {
+			own = append(own, e)
+		}
+	}
+	slices.SortStableFunc(own, func(a, b *trace.Event) int { return cmp.Compare(since(v.node, a), since(v.node, b)) })
+	for _, e := range own {
+		s := w.eventStep(e)
+		s.Visit, s.Depth = i, v.depth+1
+		at, from := w.at(v.node, e), w.at(v.node, e)
+		if e.Type == trace.JetStreamType {
+			from = v.at // storing takes from the arrival until the event
+		}
+		s.At = w.timeText(v, at)
+		s.Bars = []bar{w.bar(s.mark(), from, at)}
+		w.steps = append(w.steps, s)
+	}
+	if i > 0 || v.node.Message.Ingress().Error != "" {
+		return
+	}
+	if f := deadEnd(v.node); f != nil {
+		if w.why != nil && w.why.Because != nil { // it knows more than the trace
+			f = &fault{w.why.Rule, string(w.why.Rule), Clean(w.why.Because.Text)}
+		}
+		w.steps = append(w.steps, step{Visit: i, Icon: "fault", Label: "goes nowhere", Phrase: say("went no further"), Fault: f, Depth: 1})
+	}
+}
+
+// addArrival adds the arrival at a server.
+func (w *waterfall) addArrival(i int) {
+	v := &w.visits[i]
+	s := step{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault}
+	by := ""
+	if v.via != nil {
+		by = "by " + v.via.Kind.String()
+	}
+	s.Phrase = say("", v.server(), "in cluster", v.cluster, by)
+	switch {
+	case v.fault != nil:
+		s.Icon = "fault"
+		s.Phrase = say("not sent on to", v.server(), by)
+	case v.node == nil:
+		s.Phrase = append(s.Phrase, word{Text: "(it cannot trace: what it did is not known)"})
+	case v.node.Missing:
+		s.Phrase = append(s.Phrase, word{Text: "(no trace came from it)"})
+	default:
+		if s.Fault = faultOf(v.node.Message.Ingress()); s.Fault != nil {
+			s.Phrase = append(s.Phrase, word{Text: "refused the message"})
+		}
+	}
+	if d, ok := v.travel(); ok {
+		s.Hop = duration(d)
+		s.Bars = append(s.Bars, w.bar("travel", v.sent, v.at))
+	}
+	s.At = w.timeText(v, v.at)
+	if v.node != nil && !v.node.Missing {
+		last := v.at
+		for j := range v.node.Message.Events {
+			last = max(last, w.at(v.node, &v.node.Message.Events[j]))
+		}
+		s.Bars = append(s.Bars, w.bar("server", v.at, last))
+	}
+	w.steps = append(w.steps, s)
+}
+
+// timeText returns when something happened at a visit. If the server's clock is wrong, that is
+// the time since the message arrived there, and for the arrival an upper bound.
+func (w *waterfall) timeText(v *visit, at time.Duration) string {
+	if v.known {
+		return duration(at)
+	}
+	if v.node == nil || v.node.Missing || v.node.Message.Ingress().Time.IsZero() {
+		return ""
+	}
+	if at > v.at {
+		return "+ " + duration(at-v.at)
+	}
+	if back, ok := w.returned[v.node.Hop]; ok {
+		return "within " + duration(back)
+	}
+	return "?"
+}
+
+// bar returns the bar for a period. It is wide enough to be seen, however short the period is.
+func (w *waterfall) bar(class string, from, to time.Duration) bar {
+	const whole, least = 1000, 5
+	if w.end <= 0 {
+		return bar{class, 0, least}
+	}
+	scale := func(d time.Duration) int { return int(float64(d) / float64(w.end) * whole) }
+	width := max(least, scale(to)-scale(from))
+	return bar{class, min(scale(from), whole-width), width}
+}
+
+// eventStep returns the step for an event that is not the forwarding to a server.
+func (w *waterfall) eventStep(e *trace.Event) step {
+	s := step{Fault: faultOf(e)}
+	switch e.Type {
+	case trace.MappingType:
+		s.Icon, s.Label, s.Phrase = "mapping", e.To, say("mapped to", e.To)
+	case trace.ServiceImportType, trace.StreamExportType:
+		s.Icon, s.Label, s.Phrase = "account", e.Account, say("crosses into account", e.Account, "as", e.To)
+	case trace.JetStreamType:
+		s.Icon, s.Label, s.Phrase = "stream", e.Stream, w.storedPhrase(e)
+	default:
+		w.addReceiver(&s, e)
+	}
+	return s
+}
+
+// storedPhrase returns what a stream did.
+func (w *waterfall) storedPhrase(e *trace.Event) []word {
+	switch {
+	case e.Error != "":
+		return say("not stored in stream", e.Stream)
+	case e.NoInterest:
+		return say("no consumer of stream", e.Stream, "wants it")
+	case e.StoredSubject == "":
+		return say("stream", e.Stream, "had not decided yet")
+	case w.traceOnly:
+		return say("stream", e.Stream, "would store it as", e.StoredSubject)
+	}
+	return say("stored in stream", e.Stream, "as", e.StoredSubject)
+}
+
+// addReceiver describes the delivery to a client.
+func (w *waterfall) addReceiver(s *step, e *trace.Event) {
+	name := e.Name
+	if name == "" {
+		name = fmt.Sprintf("%v %d", e.Kind, e.CID)
+	}
+	verb := "delivered to"
+	if w.traceOnly {
+		verb = "would go to"
+	}
+	s.Icon, s.Label = "client", name
+	if s.Fault != nil {
+		verb = "not delivered to"
+	}
+	if e.Queue != "" {
+		s.Icon = "queue"
+	}
+	s.Phrase = say(verb, name, "in queue group", e.Queue, "in account", e.Account, "by subscription", e.Subscription)
+}

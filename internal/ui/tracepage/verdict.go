@@ -1,0 +1,186 @@
+package tracepage
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// verdict is what became of the message, in a sentence.
+type verdict struct {
+	Class string // "good", "partly" or "bad"
+	Text  string
+	At    string // the place in the configuration that decided
+}
+
+// conclude returns what became of the message.
+func (w *waterfall) conclude(r *Report) verdict {
+	clients, streams, lost := 0, 0, 0
+	for _, s := range w.steps {
+		switch {
+		case s.Fault != nil:
+			lost++
+		case s.Icon == "client" || s.Icon == "queue":
+			clients++
+		case s.Icon == "stream":
+			streams++
+		}
+	}
+	if clients+streams == 0 {
+		return w.whyLost(r)
+	}
+	var to []string
+	if clients > 0 {
+		to = append(to, atLeast(r)+count(clients, "client", "clients"))
+	}
+	if streams > 0 {
+		to = append(to, count(streams, "stream", "streams"))
+	}
+	v := verdict{Class: "good", Text: "Delivered to " + list(to)}
+	if w.traceOnly {
+		v.Text = "Would be delivered to " + list(to)
+	}
+	if lost > 0 {
+		v.Class = "partly"
+		v.Text += ", but not to " + count(lost, "other", "others")
+	}
+	v.Text += "."
+	if w.end > 0 {
+		v.Text += " It took " + duration(w.end) + " in all."
+	}
+	return v
+}
+
+// whyLost returns why nobody got the message.
+func (w *waterfall) whyLost(r *Report) verdict {
+	if why := r.Why; why != nil && why.Because != nil {
+		return verdict{Class: "bad", Text: sentence(why.Rule, why.Because.Text), At: Clean(why.Because.At)}
+	}
+	for _, s := range w.steps {
+		switch {
+		case s.Fault == nil:
+		case s.Fault.Rule == "" && !s.Arrival && len(s.Phrase) > 0: // the phrase names who refused it
+			return verdict{Class: "bad", Text: capital(plain(s.Phrase)) + ": " + s.Fault.Text + "."}
+		default:
+			return verdict{Class: "bad", Text: sentence(s.Fault.Rule, s.Fault.Text)}
+		}
+	}
+	return verdict{Class: "partly", Text: "Nothing is known of who got it."}
+}
+
+func sentence(rule explain.Rule, text string) string {
+	head := string(explain.NotDelivered)
+	if rule != "" {
+		head += " (" + string(rule) + ")"
+	}
+	return capital(head) + ": " + Clean(text) + "."
+}
+
+// capital returns s with a capital first letter, which must be ASCII.
+func capital(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
+
+// rules returns the parts of the configuration that decided about the message. The reason in
+// the verdict is repeated only if other steps led to it.
+func rules(why *explain.Answer) (list []explain.Step) {
+	list = slices.Clone(why.Steps)
+	for _, r := range why.Receivers {
+		if r.Refused != "" && (why.Because == nil || len(why.Receivers) > 1) {
+			list = append(list, explain.Step{Text: r.Who + " does not get it: " + r.Refused, At: r.At})
+		}
+	}
+	if why.Because != nil && len(why.Steps) > 0 {
+		list = append(list, *why.Because)
+	}
+	for _, n := range why.Notes {
+		if why.Because == nil || n != *why.Because {
+			list = append(list, n)
+		}
+	}
+	for i := range list {
+		list[i] = explain.Step{Text: Clean(list[i].Text), At: Clean(list[i].At)}
+	}
+	return list
+}
+
+// atLeast returns the words before a count of receivers that a cut trace has made too low.
+func atLeast(r *Report) (words string) {
+	r.Root.Walk(func(n *link.Node) {
+		if n.Message.OmittedEvents > 0 {
+			words = "at least "
+		}
+	})
+	return words
+}
+
+// notes returns remarks about wrong clocks, and about traces that are missing or cut.
+func (w *waterfall) notes(r *Report) (notes []string) {
+	if len(w.differ) > 0 {
+		var names []string
+		for _, n := range w.differ {
+			names = append(names, Clean(n.Message.Server.Name))
+		}
+		instead := "the order, and the time spent on the server itself (+)."
+		if len(r.Returned) > 0 {
+			instead = "the order, the time spent on the server itself (+), and how soon its trace was back (within)."
+		}
+		notes = append(notes, fmt.Sprintf("The clocks of %s differ, so the time between them is unknown. Shown instead are %s",
+			list(append(shorten(names), Clean(r.Root.Message.Server.Name))), instead))
+	}
+	var missing []string
+	r.Root.Walk(func(n *link.Node) {
+		if n.Missing {
+			missing = append(missing, Clean(n.Message.Server.Name))
+		}
+		if omitted := n.Message.OmittedEvents; omitted > 0 {
+			notes = append(notes, fmt.Sprintf("%s left out %s to keep its trace within max_payload: there are more receivers than are shown.",
+				Clean(n.Message.Server.Name), count(omitted, "event", "events")))
+		}
+	})
+	if len(missing) > 0 {
+		notes = append(notes, fmt.Sprintf("No trace came from %s.", list(shorten(missing))))
+	}
+	if r.Unlinked > 0 {
+		notes = append(notes, count(r.Unlinked, "trace", "traces")+" had no place on the way and is not shown.")
+	}
+	return notes
+}
+
+// shorten returns the first few names, and how many more there are.
+func shorten(names []string) []string {
+	const most = 5
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if more := len(names) - most; more > 1 {
+		names = append(names[:most:most], fmt.Sprintf("%d more", more))
+	}
+	return names
+}
+
+// secret matches names of headers whose values are not shown, since pages are passed on.
+var secret = regexp.MustCompile(`(?i)auth|cookie|key|pass|secret|token`)
+
+// headers returns the headers of the message, except those that request the trace.
+func headers(r *Report) (list []header) {
+	h := r.Root.Message.Request.Header
+	for _, name := range slices.SortedFunc(maps.Keys(h), func(a, b string) int {
+		return cmp.Or(cmp.Compare(strings.ToLower(a), strings.ToLower(b)), cmp.Compare(a, b))
+	}) {
+		if strings.HasPrefix(name, "Nats-Trace-") || name == trace.RoomHeader || name == trace.AcceptEncodingHeader {
+			continue
+		}
+		for _, value := range h[name] {
+			if secret.MatchString(name) {
+				value = "(not shown)"
+			}
+			list = append(list, header{Clean(name), Clean(value)})
+		}
+	}
+	return list
+}
