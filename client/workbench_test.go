@@ -16,8 +16,8 @@ import (
 	"github.com/midge-nats/midge/client"
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/logging"
-	"github.com/midge-nats/midge/internal/logtest"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -29,7 +29,7 @@ type bench struct {
 	broker  *core.Broker
 	clients *client.Server
 	addr    string // empty without listener
-	log     *logtest.Log
+	log     *testutil.Log
 
 	// Set by tests before the first connection.
 	grant  func(*protocol.Connect) (*core.Grant, error)
@@ -95,7 +95,7 @@ func defaults() *client.Settings {
 // newPipes makes a bench without listener.
 func newPipes(t testing.TB, s *client.Settings) *bench {
 	t.Helper()
-	b := &bench{t: t, group: new(group.Group), log: new(logtest.Log), closed: make(map[uint64]protocol.CloseReason)}
+	b := &bench{t: t, group: new(group.Group), log: new(testutil.Log), closed: make(map[uint64]protocol.CloseReason)}
 	log := logging.New(b.log)
 	log.SetLevels(true, true)
 	b.broker = core.New(b.group, log)

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/token"
-	"github.com/midge-nats/midge/internal/gatewayreply"
-	"github.com/midge-nats/midge/internal/measured"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
@@ -46,9 +44,9 @@ type Account struct {
 	handlersMu        sync.Mutex // guards the field below; taken before any interestMu
 	importingHandlers map[*Subscription]struct{}
 
-	remoteMembers    atomic.Int64     // queue subscriptions that links hold
-	singleAnswerSubs atomic.Int64     // subscriptions to single answers
-	measuredReplies  measured.Waiting // its users' requests that are measured
+	remoteMembers    atomic.Int64 // queue subscriptions that links hold
+	singleAnswerSubs atomic.Int64 // subscriptions to single answers
+	measuredReplies  Waiting      // its users' requests that are measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.
 	interestMu     sync.Mutex
@@ -285,7 +283,7 @@ func (a *Account) Index() *sublist.Sublist[*Subscription] { return a.subs }
 // HasInterest reports whether anybody subscribes to a subject, here or in another
 // cluster. A reply mapped by another cluster always has a subscriber there.
 func (a *Account) HasInterest(subject []byte) bool {
-	if a.subs.HasInterest(subject) || gatewayreply.Is(subject) {
+	if a.subs.HasInterest(subject) || IsGatewayReply(subject) {
 		return true
 	}
 	g := a.broker.gateways

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/measured"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -84,7 +83,7 @@ func (b *Broker) SetLimitsChanged(fn func(acc *Account)) { b.limitsChanged = fn 
 // reply subjects of measured requests: letters and digits. Call it before the first
 // connection.
 func (b *Broker) SetLatencies(l Latencies, name string) {
-	b.latencies, b.measuredReplySuffix = l, []byte("."+name+measured.Mark)
+	b.latencies, b.measuredReplySuffix = l, []byte("."+name+Mark)
 }
 
 // AddSubscriptionObserver adds an observer of subscriptions. Call it before the first connection.

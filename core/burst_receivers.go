@@ -3,7 +3,6 @@ package core
 // Hot path.
 
 import (
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
@@ -11,7 +10,7 @@ import (
 // can be delivered together.
 func (p *Publisher) findReceivers() bool {
 	b := &p.burst
-	if p.broker.protocolLog.Load() != nil || p.conn.mappedReplies.Any() || p.conn.tracksReplies.Load() || gatewayreply.Is(b.subject) {
+	if p.broker.protocolLog.Load() != nil || p.conn.mappedReplies.Any() || p.conn.tracksReplies.Load() || IsGatewayReply(b.subject) {
 		return false
 	}
 	if !b.account.acc.isPlain(b.subject) {

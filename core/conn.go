@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/netx"
-	"github.com/midge-nats/midge/internal/gatewayreply"
-	"github.com/midge-nats/midge/internal/measured"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -66,8 +64,8 @@ type Conn struct {
 
 	ping pinger
 
-	mappedReplies gatewayreply.Replies             // of other clusters
-	requestTimes  atomic.Pointer[measured.Times]   // nil until another server measures a request
+	mappedReplies Replies                          // of other clusters
+	requestTimes  atomic.Pointer[Times]            // nil until another server measures a request
 	written       atomic.Pointer[writtenPositions] // nil until a write to a stream is acknowledged
 
 	// replies are guarded by outbound.mu and recorded before the message can leave, so

@@ -3,8 +3,6 @@ package core
 // Hot path.
 
 import (
-	"github.com/midge-nats/midge/internal/gatewayreply"
-	"github.com/midge-nats/midge/internal/measured"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/trace"
@@ -115,10 +113,10 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		return trace.NotDeliveredSubscriptionClosed
 	}
 	reply := m.Reply
-	if gatewayreply.Is(reply) {
+	if IsGatewayReply(reply) {
 		reply = c.mappedReplies.Remember(reply)
 	}
-	if measured.IsReply(reply) && m.From.IsLink() {
+	if IsReply(reply) && m.From.IsLink() {
 		c.noteRequestTime(reply)
 	}
 	var permission *access.Responses

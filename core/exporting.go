@@ -3,7 +3,6 @@ package core
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -87,7 +86,7 @@ func (b *Broker) ExportLife(l *trace.Life) {
 // isFromStream reports whether a reply subject shows that a stream sent the message, whose
 // traceparent is then that of its publication, maybe long ago. [O-3]
 func isFromStream(reply []byte) bool {
-	return bytes.HasPrefix(gatewayreply.Plain(reply), []byte(ackPrefix))
+	return bytes.HasPrefix(PlainReply(reply), []byte(ackPrefix))
 }
 
 // pushHop pushes a copy of a traced message for one link: with the number of its hop,

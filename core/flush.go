@@ -6,7 +6,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/midge-nats/midge/internal/sharing"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -38,7 +37,7 @@ func (p *Publisher) flush() {
 func (p *Publisher) flushShared(c *Conn) {
 	if p.writes == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.writes = sharing.New(p.broker.processors, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
+		p.writes = NewSharedWork(p.broker.processors, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
 	}
 	p.writes.Do(c)
 }

@@ -2,15 +2,13 @@ package core
 
 import (
 	"time"
-
-	"github.com/midge-nats/midge/internal/gatewayreply"
 )
 
 // forwardReply sends a reply to a request from another cluster to that cluster only; done
 // says that m was one. A server without gateways sends it to its hubs. [gateway.md 8.3]
 func (p *Publisher) forwardReply(m *Msg) (done, delivered bool) {
 	switch c := p.conn; {
-	case gatewayreply.Is(m.Subject):
+	case IsGatewayReply(m.Subject):
 		if p.broker.gateways == nil && m.From.IsLink() {
 			return false, false
 		}

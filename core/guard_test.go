@@ -5,12 +5,12 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // A handler that panics does not take the message, and its publisher goes on with all its frames.
 func TestPanicInHandler(t *testing.T) {
-	log := new(logtest.Log)
+	log := new(testutil.Log)
 	b := core.New(new(group.Group), log)
 	acc, p, heard := b.Account("A"), b.NewPublisher(core.KindSystem), 0
 	for subject, h := range map[string]core.MsgHandler{

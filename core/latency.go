@@ -2,8 +2,6 @@ package core
 
 import (
 	"time"
-
-	"github.com/midge-nats/midge/internal/sampling"
 )
 
 // Latency configures the latency measurements of a service. Immutable.
@@ -29,10 +27,10 @@ const (
 type Measurement struct {
 	Export        *Export
 	Exporter      *Account
-	Requester     string           // JSON, as sent to the service
-	RequesterRTT  time.Duration    // 0 when it is not known
-	Header        []sampling.Field // by which the request asked to be measured
-	Start         time.Time        // when the requester sent the request
+	Requester     string          // JSON, as sent to the service
+	RequesterRTT  time.Duration   // 0 when it is not known
+	Header        []SampledHeader // by which the request asked to be measured
+	Start         time.Time       // when the requester sent the request
 	Status        LatencyStatus
 	Responder     *Conn         // nil unless a client of this server answered
 	RemoteRequest string        // the reply subject by which another server knows the request that it answered
@@ -50,10 +48,10 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {
 		return nil
 	}
-	var header []sampling.Field
+	var header []SampledHeader
 	switch {
 	case l.Sampling == 0:
-		if header = sampling.Match(m.Header()); header == nil {
+		if header = MatchSampling(m.Header()); header == nil {
 			return nil
 		}
 	case l.Sampling < 100 && int(p.random.Uint64()%100) >= l.Sampling:

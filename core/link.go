@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -86,7 +85,7 @@ func (c *Conn) SetSendPermissions(p *access.Permissions) { c.sendPermissions.Sto
 // sendDenied returns why a message of a subject is not sent to the other server of a
 // link, or to a member of a queue group there if one is named; "" if it is sent. [T-31]
 func (c *Conn) sendDenied(subject []byte, queue string) string {
-	subject = gatewayreply.Plain(subject)
+	subject = PlainReply(subject)
 	switch p := c.sendPermissions.Load(); {
 	case !c.mayReceive(subject, queue):
 		return trace.NotDeliveredSubscriptionDenied
@@ -101,7 +100,7 @@ func (c *Conn) sendDenied(subject []byte, queue string) string {
 // MayAnswer reports whether the other server of a link may publish to a subject because
 // it was sent a request with that reply subject, and uses up that permission.
 func (c *Conn) MayAnswer(subject []byte) bool {
-	return c.tracksReplies.Load() && c.useReply(gatewayreply.Plain(subject))
+	return c.tracksReplies.Load() && c.useReply(PlainReply(subject))
 }
 
 // RemoveInterest removes a subscription of another server; an unknown key is ignored.

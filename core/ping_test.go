@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -27,7 +27,7 @@ type line struct {
 // serve starts a connection in a bubble.
 func serve(t *testing.T) *line {
 	g := new(group.Group)
-	b := New(g, new(logtest.Log))
+	b := New(g, new(testutil.Log))
 	server, client := net.Pipe()
 	l := &line{t: t, peer: new(fakePeer), nc: client, r: bufio.NewReader(client), done: g}
 	l.conn = b.NewConn(server, KindClient, l.peer)

@@ -9,8 +9,6 @@ import (
 	"encoding/binary"
 	"math"
 	"sync"
-
-	"github.com/midge-nats/midge/internal/gatewayreply"
 )
 
 // A direct get may be answered by any replica, and must not miss what was acknowledged to its
@@ -83,7 +81,7 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 // acknowledges a write. Call it before Publish whenever such a message has a new subject: a test in
 // deliver would cost every message.
 func (p *Publisher) NoteWritten(m *Msg) {
-	if m.role != positionWritten || m.Account == nil || gatewayreply.Is(m.Subject) {
+	if m.role != positionWritten || m.Account == nil || IsGatewayReply(m.Subject) {
 		return
 	}
 	r := p.match(m.Account, m.Subject)

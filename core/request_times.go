@@ -3,8 +3,6 @@ package core
 import (
 	"bytes"
 	"time"
-
-	"github.com/midge-nats/midge/internal/measured"
 )
 
 // TimedAnswer is how long a client of this server took to answer a request that another
@@ -23,7 +21,7 @@ type TimedAnswer struct {
 func (c *Conn) noteRequestTime(reply []byte) {
 	t := c.requestTimes.Load()
 	if t == nil {
-		c.requestTimes.CompareAndSwap(nil, new(measured.Times))
+		c.requestTimes.CompareAndSwap(nil, new(Times))
 		t = c.requestTimes.Load()
 	}
 	t.Begin(reply)
@@ -31,8 +29,8 @@ func (c *Conn) noteRequestTime(reply []byte) {
 
 // reportAnswerTime reports how long the client took, if m answers a request that is
 // timed.
-func (c *Conn) reportAnswerTime(t *measured.Times, m *Msg) {
-	if !measured.IsReply(m.Subject) {
+func (c *Conn) reportAnswerTime(t *Times, m *Msg) {
+	if !IsReply(m.Subject) {
 		return
 	}
 	began, found := t.End(m.Subject)

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -79,8 +78,8 @@ func mayBeReserved(s []byte) bool {
 // classify returns the class of a subject in the account. A gateway's reply prefix is ignored,
 // since the server that it names publishes the message without it.
 func (a *Account) classify(s []byte) subjectClass {
-	for gatewayreply.Is(s) {
-		s = gatewayreply.Plain(s)
+	for IsGatewayReply(s) {
+		s = PlainReply(s)
 	}
 	if rest, ok := cutPrefix(s, protocol.StreamPrefix); ok {
 		return classifyJetStream(rest)
@@ -176,7 +175,7 @@ func (a *Account) privatePrefix(s []byte) string {
 		return apiPrefix
 	case hasPrefix(s, replyPrefix):
 		return replyPrefix
-	case gatewayreply.Is(s) && hasPrefix(gatewayreply.Plain(s), replyPrefix):
+	case IsGatewayReply(s) && hasPrefix(PlainReply(s), replyPrefix):
 		return protocol.GatewayReplyPrefix
 	}
 	return ""

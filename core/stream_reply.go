@@ -3,7 +3,6 @@ package core
 // Hot path.
 
 import (
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -23,7 +22,7 @@ func (m *Msg) SetReply(reply []byte) {
 	if len(reply) == 0 || reply[0] != ackPrefix[0] && reply[0] != protocol.GatewayReplyPrefix[0] {
 		return
 	}
-	own := gatewayreply.Plain(reply)
+	own := PlainReply(reply)
 	if len(own) < len(ackPrefix) || string(own[:len(ackPrefix)]) != ackPrefix {
 		return
 	}

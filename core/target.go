@@ -5,7 +5,6 @@ package core
 import (
 	"bytes"
 
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -270,7 +269,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	reply := line.Reply
 	var permission *access.Responses
 	if len(reply) > 0 && c.tracksReplies.Load() {
-		permission = c.replyRule(gatewayreply.Plain(reply))
+		permission = c.replyRule(PlainReply(reply))
 	}
 	wire := m.Wire
 	o := &c.outbound
@@ -286,7 +285,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 		}
 	}
 	if permission != nil {
-		c.replies.Allow(gatewayreply.Plain(reply), permission)
+		c.replies.Allow(PlainReply(reply), permission)
 	}
 	if m.HdrLen > 0 && o.flags&outHeaders == 0 {
 		wire = wire[m.HdrLen:]

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -25,11 +25,11 @@ type bench struct {
 	t      testing.TB
 	group  *group.Group
 	broker *Broker
-	log    *logtest.Log
+	log    *testutil.Log
 }
 
 func newBench(t testing.TB) *bench {
-	b := &bench{t: t, group: new(group.Group), log: new(logtest.Log)}
+	b := &bench{t: t, group: new(group.Group), log: new(testutil.Log)}
 	b.broker = New(b.group, b.log)
 	return b
 }

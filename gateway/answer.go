@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -14,7 +13,7 @@ var serviceReply = []byte(protocol.ServiceReplyPrefix)
 // from a gateway to the requester's server, and there to the subscribers of the original reply
 // subject. [gateway.md 8.3]
 func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
-	cluster, server, plain := gatewayreply.Split(msg.Subject)
+	cluster, server, plain := core.SplitGatewayReply(msg.Subject)
 	home := string(cluster) == m.clusterHash
 	switch far := msg.From.IsRoute() || msg.From.IsGateway(); {
 	case !home && far:

@@ -7,7 +7,6 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/token"
-	"github.com/midge-nats/midge/internal/gatewayreply"
 )
 
 // AddTargets adds each other cluster with interest in a message to its targets, the nearest first.
@@ -48,7 +47,7 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 // unchanged. If the subscription to the reply is recent, other clusters may not know it yet, so the
 // mapped subject names this server. [G-26]
 func (m *Manager) mappedReply(p *core.Publisher, msg *core.Msg) []byte {
-	if len(msg.Reply) == 0 || gatewayreply.Is(msg.Reply) || !p.HasRecentSubscription(msg.Account, msg.Reply, gatewayreply.Life) {
+	if len(msg.Reply) == 0 || core.IsGatewayReply(msg.Reply) || !p.HasRecentSubscription(msg.Account, msg.Reply, core.GatewayReplyLifetime) {
 		return nil
 	}
 	return append([]byte(m.prefix), msg.Reply...)

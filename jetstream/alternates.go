@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
 // listAlternates returns a stream and its mirrors in the account, those in the caller's cluster first. It

@@ -4,11 +4,10 @@ import (
 	"errors"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/clock"
-	"github.com/midge-nats/midge/jetstream/direct"
-	"github.com/midge-nats/midge/jetstream/lifecycle"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // getMsg answers STREAM.MSG.GET. [J-15]
@@ -27,7 +26,7 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 	}
 	var rec store.Record
 	var failed error
-	if err := s.Read(func() { failed = direct.FindMessage(s.Messages, &q, &rec) }); errors.Is(err, stream.ErrNotLeader) {
+	if err := s.Read(func() { failed = stream.FindMessage(s.Messages, &q, &rec) }); errors.Is(err, stream.ErrNotLeader) {
 		return api.ErrClusterNotAvail
 	} else if errors.Is(err, stream.ErrStreamGone) {
 		return api.ErrStreamNotFound
@@ -40,7 +39,7 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 	}
 	a.Message = &api.StoredMsg{Subject: string(rec.Subject), Seq: rec.Seq, Data: rec.Payload, Time: clock.UnixTime(rec.Time)}
 	if !q.NoHeaders {
-		a.Message.Header = lifecycle.StripHeader(rec.Header)
+		a.Message.Header = events.StripHeader(rec.Header)
 	}
 	return nil
 }

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/backup"
-	"github.com/midge-nats/midge/jetstream/peers"
+	"github.com/midge-nats/midge/jetstream/internal/backup"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/stream"
-	"github.com/midge-nats/midge/jetstream/takeover"
 )
 
 // maxRestores is how many restores of one account may run on a server: each holds buffers.
@@ -65,8 +65,8 @@ func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
 	}
 	rs.receiver = receiver
 	a.DeliverSubject = receiver.Subject()
-	r.engine.advise(r.publish, t.account, advisory.Prefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev advisory.Event) any {
-		return &advisory.SnapshotEvent{Event: ev, Stream: name, Client: r.info}
+	r.engine.advise(r.publish, t.account, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: r.info}
 	})
 	r.after = func() { t.restores.Go("jetstream restore", rs.run) }
 	return nil
@@ -101,8 +101,8 @@ func (rs *restore) run() {
 	if jsonErr == nil {
 		rs.receiver.Answer(rs.written, body)
 	}
-	rs.engine.advise(p, rs.tenant.account, advisory.Prefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev advisory.Event) any {
-		return &advisory.SnapshotEvent{Event: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
+	rs.engine.advise(p, rs.tenant.account, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
 	})
 	p.EndBatch()
 	rs.receiver.RefuseRest(body)
@@ -141,7 +141,7 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	}
 	limits := &restoreLimits{tenant: t, stream: s}
 	defer limits.release()
-	if err = rs.guard(func() error { return takeover.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
+	if err = rs.guard(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
 		err = limits.admitTotal()
 	}
 	if err != nil {
@@ -200,7 +200,7 @@ func (rs *restore) awaitReplicas() {
 	if l, _ := t.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
 		return
 	}
-	for deadline := time.Now().Add(peers.Patience); time.Now().Before(deadline) && t.pause(restorePoll); {
+	for deadline := time.Now().Add(rpc.Timeout); time.Now().Before(deadline) && t.pause(restorePoll); {
 		if s, l := t.stream(rs.config.Name), t.listing(rs.config.Name); s != nil && l != nil && l.Settings != nil && l.Group != "" && !t.isMoving(s, l) {
 			return
 		}

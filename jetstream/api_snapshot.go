@@ -6,11 +6,11 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/backup"
-	"github.com/midge-nats/midge/jetstream/consumer"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/backup"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // snapshotStream answers STREAM.SNAPSHOT, and then sends the archive. [J-120]
@@ -41,8 +41,8 @@ func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
 	if failed != nil {
 		return api.ErrStreamSnapshot.With(failed)
 	}
-	r.engine.advise(r.publish, r.tenant.account, advisory.Prefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev advisory.Event) any {
-		return &advisory.SnapshotEvent{Event: ev, Stream: s.Name, State: a.State, Client: r.info}
+	r.engine.advise(r.publish, r.tenant.account, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: a.State, Client: r.info}
 	})
 	r.after = func() { r.engine.broker.Go("jetstream snapshot", sn.run) }
 	return nil
@@ -83,8 +83,8 @@ func (sn *snapshot) run() {
 		failed := p.Guard("a snapshot of", s.Name, func() { err = sn.write() })
 		return cmp.Or(failed, err)
 	})
-	sn.engine.advise(p, acc, advisory.Prefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev advisory.Event) any {
-		e := &advisory.SnapshotEvent{Event: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
+	sn.engine.advise(p, acc, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {
+		e := &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
 		if err != nil {
 			e.Error = err.Error()
 		}

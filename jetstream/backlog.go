@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/ingress"
-	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // A route cannot wait for a stream, so the server of a publisher asks the stream's leader how far it is
-// behind, and slows the publisher down itself (jetstream/ingress). [J-30]
+// behind, and slows the publisher down itself (jetstream/internal/stream). [J-30]
 
 // callBacklog asks a server for the ingress.Backlog of the stream with a meta.Key.
 const callBacklog = "backlog"
@@ -32,8 +32,8 @@ func (sh *sharing) indexSubjects(k meta.Key) {
 
 // lacksLeader reports whether a stream has no leader: its replica here knows of none or, without one, too few
 // of its servers are online. It runs on publishers' goroutines.
-func (sh *sharing) lacksLeader(account, stream string) bool {
-	l := sh.streams.Live(account, stream)
+func (sh *sharing) lacksLeader(account, name string) bool {
+	l := sh.streams.Live(account, name)
 	if l == nil {
 		return false
 	}
@@ -50,23 +50,23 @@ func (sh *sharing) lacksLeader(account, stream string) bool {
 }
 
 // newThrottle returns the throttle for what this server forwards to a stream.
-func (sh *sharing) newThrottle(account, stream string) *ingress.Throttle {
+func (sh *sharing) newThrottle(account, name string) *stream.Throttle {
 	leader := "" // that responded last; one goroutine at a time asks
-	return ingress.NewThrottle(sh.engine.broker, sh.engine.opts.MaxBufferedBytes, func() (ingress.Backlog, error) {
-		b, err := sh.findBacklog(meta.Key{Account: account, Stream: stream}, leader)
+	return stream.NewThrottle(sh.engine.broker, sh.engine.opts.MaxBufferedBytes, func() (stream.Backlog, error) {
+		b, err := sh.findBacklog(meta.Key{Account: account, Stream: name}, leader)
 		leader = b.Server
 		return b, err
 	})
 }
 
 // findBacklog returns the backlog of a stream's leader. If leader is "", all replicas are asked.
-func (sh *sharing) findBacklog(k meta.Key, leader string) (ingress.Backlog, error) {
+func (sh *sharing) findBacklog(k meta.Key, leader string) (stream.Backlog, error) {
 	l := sh.streams.Live(k.Account, k.Stream)
 	if l == nil || sh.hasLeft() {
-		return ingress.Backlog{}, ingress.ErrNoBacklog
+		return stream.Backlog{}, stream.ErrNoBacklog
 	}
 	if b, err := sh.reportBacklog(&k); err == nil {
-		return *b.(*ingress.Backlog), nil
+		return *b.(*stream.Backlog), nil
 	}
 	if leader != "" {
 		sh.engine.broker.AwaitRoutesTo(leader, routeTimeout) // the call takes another connection, and would overtake the messages
@@ -81,13 +81,13 @@ func (sh *sharing) findBacklog(k meta.Key, leader string) (ingress.Backlog, erro
 }
 
 // askBacklog asks servers at the same time, until one responds as the leader.
-func (sh *sharing) askBacklog(k meta.Key, servers []string) (ingress.Backlog, error) {
-	var found atomic.Pointer[ingress.Backlog]
+func (sh *sharing) askBacklog(k meta.Key, servers []string) (stream.Backlog, error) {
+	var found atomic.Pointer[stream.Backlog]
 	var older atomic.Bool // a server does not know the call
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
-			b := new(ingress.Backlog)
+			b := new(stream.Backlog)
 			err := sh.peers.Ask(server, callBacklog, &k, b, func() bool {
 				return found.Load() != nil || sh.hasLeft() || !sh.site.State().IsPresent(server)
 			})
@@ -103,9 +103,9 @@ func (sh *sharing) askBacklog(k meta.Key, servers []string) (ingress.Backlog, er
 		return *b, nil
 	}
 	if older.Load() {
-		return ingress.Backlog{}, ingress.ErrNoBacklog
+		return stream.Backlog{}, stream.ErrNoBacklog
 	}
-	return ingress.Backlog{}, api.ErrClusterNotAvail
+	return stream.Backlog{}, api.ErrClusterNotAvail
 }
 
 // reportBacklog responds to callBacklog, with an error unless this server leads the stream.

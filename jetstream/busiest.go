@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/consumer"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // busiestConsumers is how many consumers are shown of each of the busiest streams.

@@ -7,23 +7,23 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/peers"
-	"github.com/midge-nats/midge/jetstream/quorum"
-	"github.com/midge-nats/midge/jetstream/reconcile"
-	"github.com/midge-nats/midge/jetstream/registrar"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // A replicated stream is open on all servers that have a copy. The copies form a group
-// (jetstream/member), whose leader serves the stream. The list of streams names those servers, and
+// (jetstream/internal/replica), whose leader serves the stream. The list of streams names those servers, and
 // each of them acts on it (reconcile.go).
 
 // member returns the Member of a stream, nil for a stream with a single copy.
-func (t *tenant) member(s *stream.Stream) *member.Member {
+func (t *tenant) member(s *stream.Stream) *replica.Member {
 	if sh := t.engine.shared.Load(); sh != nil && s != nil {
 		return sh.copies.OfStream(s)
 	}
@@ -32,7 +32,7 @@ func (t *tenant) member(s *stream.Stream) *member.Member {
 
 // joinGroup returns the copy for a group that has taken this server in, nil if there is none, or
 // not yet.
-func (sh *sharing) joinGroup(group string) quorum.Machine {
+func (sh *sharing) joinGroup(group string) raft.Machine {
 	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
 	// heartbeat would make the whole journal look set back.
 	m := sh.copies.OfGroup(group)
@@ -69,10 +69,10 @@ const createTimeout = 15 * time.Second
 
 // awaitServed waits until a new replicated stream has a leader, and reports whether it has. It gives up
 // after peers.Patience unless a majority of its servers is online and reports no obstacle.
-func (t *tenant) awaitServed(m *member.Member) bool {
+func (t *tenant) awaitServed(m *replica.Member) bool {
 	sh, k := t.engine.shared.Load(), meta.Key{Account: t.name, Stream: m.Stream.Name}
-	for began := time.Now(); !m.AwaitLeader(quorum.TickInterval) && m.Leadership().Leader == ""; {
-		if time.Since(began) < peers.Patience {
+	for began := time.Now(); !m.AwaitLeader(raft.TickInterval) && m.Leadership().Leader == ""; {
+		if time.Since(began) < rpc.Timeout {
 			continue
 		}
 		l, st := sh.streams.Live(k.Account, k.Stream), sh.site.State()
@@ -95,7 +95,7 @@ func (t *tenant) beginGroup(s *stream.Stream, l *meta.Stream) error {
 	if err != nil {
 		return err
 	}
-	if !found && !m.AwaitFounded(peers.Patience) {
+	if !found && !m.AwaitFounded(rpc.Timeout) {
 		return errUnanswered
 	}
 	if err = s.SaveGroup(l.Group); err != nil {
@@ -105,7 +105,7 @@ func (t *tenant) beginGroup(s *stream.Stream, l *meta.Stream) error {
 }
 
 // foundGroup is beginGroup without the waiting. It reports whether the group already existed.
-func (t *tenant) foundGroup(s *stream.Stream, l *meta.Stream) (m *member.Member, found bool, err error) {
+func (t *tenant) foundGroup(s *stream.Stream, l *meta.Stream) (m *replica.Member, found bool, err error) {
 	if m, err = t.openMember(s, l.Group); err != nil {
 		return nil, false, err
 	}
@@ -123,13 +123,13 @@ func (t *tenant) foundGroup(s *stream.Stream, l *meta.Stream) (m *member.Member,
 }
 
 // openMember makes an open stream a copy, without starting it. After an error the stream is closed.
-func (t *tenant) openMember(s *stream.Stream, group string) (*member.Member, error) {
+func (t *tenant) openMember(s *stream.Stream, group string) (*replica.Member, error) {
 	sh := t.engine.shared.Load()
 	k := meta.Key{Account: t.name, Stream: s.Name}
-	var m *member.Member
-	m, err := member.New(s, member.Options{
+	var m *replica.Member
+	m, err := replica.New(s, replica.Options{
 		Server: t.engine.opts.ServerName, Group: group, Groups: sh.site,
-		Ask:        member.AskPeers(sh.peers, func(server string) bool { return sh.site.State().IsPresent(server) }),
+		Ask:        replica.AskPeers(sh.peers, func(server string) bool { return sh.site.State().IsPresent(server) }),
 		CanCompare: func() bool { return sh.site.State().CanCompare() },
 		Led:        func() { t.publishElected(s, m) },
 		Ended:      func() { sh.reconciler.Add(k) },
@@ -207,7 +207,7 @@ func (t *tenant) growToGroup(s *stream.Stream, l *meta.Listing) error {
 }
 
 // shrinkToOne ends the group of a stream that has one copy left, which is here, and goes on without it.
-func (t *tenant) shrinkToOne(m *member.Member, l *meta.Listing) error {
+func (t *tenant) shrinkToOne(m *replica.Member, l *meta.Listing) error {
 	if err := m.Save(); err != nil { // after a crash the group's log is not read
 		return err
 	}
@@ -355,7 +355,7 @@ func (t *tenant) reopenLater(s *stream.Stream, why error) {
 
 // maintainCopy does the periodic work for a replica on this server. It leaves to the reconciler
 // whatever may have to wait.
-func (sh *sharing) maintainCopy(m *member.Member) {
+func (sh *sharing) maintainCopy(m *replica.Member) {
 	m.Maintain()
 	sh.avoidFullDisks(m)
 	k := meta.Key{Account: m.Stream.Env.Account.Name(), Stream: m.Stream.Name}
@@ -366,7 +366,7 @@ func (sh *sharing) maintainCopy(m *member.Member) {
 	}
 	// No event tells of a change in a group's members, so its leader looks each second.
 	who := m.Leadership()
-	if isDueToReopen(m) || m.LacksLeader(registrar.ElectionPatience) && sh.isPartnerRemoved(m) || who.Leads && (time.Since(who.Since) < 2*upkeepInterval || sh.reconciler.Status(k).State != reconcile.Agreed) {
+	if isDueToReopen(m) || m.LacksLeader(cluster.ElectionTimeout) && sh.isPartnerRemoved(m) || who.Leads && (time.Since(who.Since) < 2*upkeepInterval || sh.reconciler.Status(k).State != reconcile.Agreed) {
 		sh.reconciler.Retry(k)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/registrar"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // Calls about a replicated stream are answered by its leader. While there is none, the first server
@@ -57,7 +57,7 @@ func (r *request) isOursAsCopy(l *meta.Listing) (bool, *api.Error) {
 // lacksMetaLeader reports whether the meta group has had no leader for longer than an election takes.
 func (sh *sharing) lacksMetaLeader() bool {
 	_, known := sh.list.Leader()
-	return !known && time.Since(time.Unix(0, sh.leaderSeen.Load())) > registrar.ElectionPatience
+	return !known && time.Since(time.Unix(0, sh.leaderSeen.Load())) > cluster.ElectionTimeout
 }
 
 // answersFor reports whether this server answers questions about a stream that it has.
@@ -153,7 +153,7 @@ func (e *Engine) countLed() (n int) {
 }
 
 // replicas returns the servers that have a copy: the others, or all.
-func (t *tenant) replicas(m *member.Member, all bool) []*api.Replica {
+func (t *tenant) replicas(m *replica.Member, all bool) []*api.Replica {
 	return t.engine.shared.Load().site.State().Replicas(t.engine.opts.ServerName, m.Copies(), m.Leadership().Leader, all)
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -22,7 +22,7 @@ import (
 // streams, or somebody has taken it from the copy; in the end the copy has had each
 // once, in order, and the edge has what its retention says. [J-27] [J-92] [J-93]
 func TestCopiesLoseNothing(t *testing.T) {
-	from, to := seedtest.Range(36)
+	from, to := testutil.Seeds(36)
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPair(seed)

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -19,7 +19,7 @@ import (
 // there twice, what was confirmed as acknowledged is not delivered again, and no
 // sequence is given to another message. [J-60] [J-67] [J-71] [J-72] [J-73]
 func TestCrashUnderLoad(t *testing.T) {
-	from, to := seedtest.Range(120)
+	from, to := testutil.Seeds(120)
 	for seed := from; seed < to; seed++ {
 		if err := crashUnderLoad(seed); err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
@@ -58,7 +58,7 @@ func killOrCut(disk *vfs.Mem, rng *rand.Rand) *vfs.Mem {
 // works: what was acknowledged is there when the server is stopped and started
 // again, and nothing is there twice. [J-70]
 func TestFaultUnderLoad(t *testing.T) {
-	from, to := seedtest.Range(40)
+	from, to := testutil.Seeds(40)
 	for call := 1; call <= int(to-from); call++ {
 		for _, cause := range []error{vfs.ErrIO, vfs.ErrNoSpace} {
 			l := newLedger(rand.New(rand.NewPCG(uint64(call), 5)), []string{"limits", "workqueue", "interest"}[call%3])
@@ -78,7 +78,7 @@ func TestFaultUnderLoad(t *testing.T) {
 // failure fails too. The server is stopped, and the machine may lose power, three times over. All
 // that TestCrashUnderLoad asks still holds. [J-60] [J-70] [J-72]
 func TestFaultsThenCrash(t *testing.T) {
-	from, to := seedtest.Range(120)
+	from, to := testutil.Seeds(120)
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		l := newLedger(rng, []string{"limits", "workqueue", "interest"}[seed%3])

@@ -2,13 +2,13 @@ package jetstream
 
 import (
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/consumer"
-	"github.com/midge-nats/midge/jetstream/member"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // stepDown answers the LEADER.STEPDOWN calls. A stream and its consumers always share a leader;
@@ -42,14 +42,14 @@ func stepDown(r *request, a *api.SuccessResponse) *api.Error {
 }
 
 // handOverTo transfers a stream's leadership to a server that the request allows. [JC-41]
-func (sh *sharing) handOverTo(m *member.Member, q *api.StepDownRequest) *api.Error {
+func (sh *sharing) handOverTo(m *replica.Member, q *api.StepDownRequest) *api.Error {
 	return sh.site.State().HandOverStream(sh.engine.opts.ServerName, m.Copies(), q, m.HandOver)
 }
 
 // publishElected reports that this server leads a stream and its consumers, on the stream's
 // goroutine.
-func (t *tenant) publishElected(s *stream.Stream, m *member.Member) {
-	ev := advisory.ElectionEvent{Stream: s.Name, Leader: t.engine.opts.ServerName, Replicas: t.replicas(m, true)}
+func (t *tenant) publishElected(s *stream.Stream, m *replica.Member) {
+	ev := events.ElectionAdvisory{Stream: s.Name, Leader: t.engine.opts.ServerName, Replicas: t.replicas(m, true)}
 	t.publishElection("LEADER_ELECTED", &ev)
 	for _, c := range s.VisibleConsumers() {
 		t.publishConsumerElected(s, c)
@@ -63,22 +63,22 @@ func (t *tenant) publishConsumerElected(s *stream.Stream, c *consumer.Consumer) 
 		return
 	}
 	all := t.replicas(m, true)
-	ev := advisory.ElectionEvent{Stream: s.Name, Consumer: c.Name(), Leader: t.engine.opts.ServerName, Replicas: all[:min(copies, len(all))]}
+	ev := events.ElectionAdvisory{Stream: s.Name, Consumer: c.Name(), Leader: t.engine.opts.ServerName, Replicas: all[:min(copies, len(all))]}
 	t.publishElection("LEADER_ELECTED", &ev)
 }
 
 // publishListElected reports that this server leads the list of streams. [JC-72]
 func (e *Engine) publishListElected(st *cluster.State) {
 	p, g := e.broker.NewPublisher(core.KindJetStream), st.MetaGroup(e.opts.ServerName, e.opts.ClusterName)
-	e.advise(p, e.system, advisory.Prefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev advisory.Event) any {
+	e.advise(p, e.system, events.AdvisoryPrefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev events.Advisory) any {
 		all := append(g.Replicas, &api.Replica{Name: g.Leader, Current: true, Peer: g.Peer})
-		return &advisory.DomainEvent{Event: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
+		return &events.DomainAdvisory{Advisory: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
 	})
 	p.EndBatch()
 }
 
 // publishElection publishes an event of a stream, or of a consumer if it names one.
-func (t *tenant) publishElection(what string, ev *advisory.ElectionEvent) {
+func (t *tenant) publishElection(what string, ev *events.ElectionAdvisory) {
 	e := t.engine
 	if err := ev.Publish(e.broker.NewPublisher(core.KindJetStream), t.account, e.system, e.opts.Domain, what); err != nil {
 		e.log.Errorf("JetStream event %s of stream %s: %v", what, ev.Stream, err)
@@ -86,8 +86,8 @@ func (t *tenant) publishElection(what string, ev *advisory.ElectionEvent) {
 }
 
 // publishLost reports a stream that has had no leader for long.
-func (t *tenant) publishLost(m *member.Member) {
-	ev := advisory.ElectionEvent{Stream: m.Stream.Name, Replicas: t.replicas(m, true)}
+func (t *tenant) publishLost(m *replica.Member) {
+	ev := events.ElectionAdvisory{Stream: m.Stream.Name, Replicas: t.replicas(m, true)}
 	t.warnLost(m, ev.Replicas)
 	t.publishElection("QUORUM_LOST", &ev)
 	err := layout.EachConsumer(t.engine.opts.FS, m.Stream.Dir, func(n layout.ConsumerNote) {
@@ -100,7 +100,7 @@ func (t *tenant) publishLost(m *member.Member) {
 }
 
 // warnLost logs the ways out for a stream without a leader, once for each time that it loses one.
-func (t *tenant) warnLost(m *member.Member, replicas []*api.Replica) {
+func (t *tenant) warnLost(m *replica.Member, replicas []*api.Replica) {
 	sh, name := t.engine.shared.Load(), m.Stream.Name
 	l, st := sh.streams.Live(t.name, name), sh.site.State()
 	if l == nil || !m.IsNewlyLost() {

@@ -14,17 +14,13 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/backup"
-	"github.com/midge-nats/midge/jetstream/callqueue"
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/consumer"
-	"github.com/midge-nats/midge/jetstream/direct"
-	"github.com/midge-nats/midge/jetstream/reserve"
-	"github.com/midge-nats/midge/jetstream/standby"
+	"github.com/midge-nats/midge/jetstream/internal/backup"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
-	"github.com/midge-nats/midge/jetstream/takeover"
-	"github.com/midge-nats/midge/jetstream/upkeep"
 )
 
 // Engine is one server's JetStream.
@@ -34,10 +30,10 @@ type Engine struct {
 	system *core.Account
 	opts   Options
 	log    core.Logger
-	calls  *callqueue.Queue[*request]
-	reads  *callqueue.Queue[*direct.Get]
+	calls  *rpc.Queue[*request]
+	reads  *rpc.Queue[*stream.DirectGet]
 
-	takeover *takeover.Startup // of what a nats-server has stored
+	takeover *migrate.Startup // of what a nats-server has stored
 
 	capacity atomic.Pointer[Capacity] // in place of the same fields of opts
 
@@ -51,11 +47,11 @@ type Engine struct {
 	questions           atomic.Int64 // read-only calls that are queued or running
 
 	files   layout.Disk // what opts.FS points to
-	reserve *reserve.Reserve
+	reserve *Reserve
 	folders sync.Map // lower-case folder name to the account that claimed it first
 
 	shared  atomic.Pointer[sharing] // nil for a server that shares streams with no other; set by Start
-	standby *standby.Standby
+	standby *Standby
 	life    sync.Mutex // held by Start and Stop
 	// enabling is held while an account gains or loses JetStream, and while files of one without it are removed.
 	enabling sync.Mutex
@@ -91,10 +87,10 @@ const readQueue = 10_000
 func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	opts.complete()
 	e := &Engine{
-		broker: b, system: system, opts: opts, log: b.Log(), calls: callqueue.New[*request](opts.MaxCalls),
-		reads:   callqueue.New[*direct.Get](readQueue),
+		broker: b, system: system, opts: opts, log: b.Log(), calls: rpc.NewQueue[*request](opts.MaxCalls),
+		reads:   rpc.NewQueue[*stream.DirectGet](readQueue),
 		tenants: make(map[string]*tenant), stop: make(chan struct{}),
-		takeover: takeover.NewStartup(b, takeover.Options{
+		takeover: migrate.NewStartup(b, migrate.Options{
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.Originals, Free: opts.Free, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
@@ -106,9 +102,9 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 }
 
 // newStandby creates the Standby, which decides whether this server serves streams.
-func (e *Engine) newStandby() *standby.Standby {
+func (e *Engine) newStandby() *Standby {
 	o := &e.opts
-	opt := standby.Options{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
+	opt := StandbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
 	if e.sharesStreams() {
 		opt.SharedBefore = cluster.HasList(o.FS, path.Join(o.Dir, "cluster"))
 		opt.InUse = func() bool {
@@ -116,11 +112,11 @@ func (e *Engine) newStandby() *standby.Standby {
 			return sh != nil && sh.site.State().Usable
 		}
 	}
-	return standby.New(opt)
+	return NewStandby(opt)
 }
 
 // Standby returns the component that decides whether this server serves streams.
-func (e *Engine) Standby() *standby.Standby { return e.standby }
+func (e *Engine) Standby() *Standby { return e.standby }
 
 // TakeOver imports what a nats-server has stored in the engine's folder. Call it before Start. It
 // returns false if stop was closed meanwhile.
@@ -335,12 +331,12 @@ func (e *Engine) dir() string { return path.Join(e.opts.Dir, "jetstream") }
 // upkeep runs the streams' background work: periodic syncs, checkpoints and compaction.
 func (e *Engine) upkeep() {
 	sync := func() { e.eachStream((*stream.Stream).Sync) } // even with SyncAlways, a stream may be async
-	upkeep.Run(e.stop, e.opts.SyncInterval, e.maintainStreams, sync)
+	Run(e.stop, e.opts.SyncInterval, e.maintainStreams, sync)
 }
 
 func (e *Engine) maintainStreams(tick int) {
 	e.reserve.Update()
-	budget := upkeep.ScrubBytes
+	budget := stream.ScrubBytes
 	e.eachStream(func(s *stream.Stream) { budget -= s.Upkeep(tick, budget) })
 	for _, t := range e.tenantList() {
 		t.streamEnv.Readers.DeleteUnused()

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // Stored lists the accounts that have streams on disk, except those whose names are too long for a

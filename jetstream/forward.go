@@ -6,7 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
 // forwarded is a call of the API that another server is to answer.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/jetstream/advisory"
+	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -44,7 +44,7 @@ func TestGivenUpIsEndedLate(t *testing.T) {
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "workqueue"}))
 		must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "max_deliver": 2}))
 		fill(t, b, "a")
-		dead := b.listen(advisory.Prefix + "CONSUMER.MSG_TERMINATED.>")
+		dead := b.listen(events.AdvisoryPrefix + "CONSUMER.MSG_TERMINATED.>")
 		var reply string
 		for range 2 {
 			got, err := b.fetch("S", "C", 1)

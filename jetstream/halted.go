@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // haltedPause is how long an unreplicated stream stays halted after a panic. The cause may come again

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // ledger is what a client of one stream knows: what it was promised, and what

@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/stream"
-	"github.com/midge-nats/midge/jetstream/takeover"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // errNeedsFolder means that a stream is to get copies and is only in memory: copies are kept on disk.
@@ -44,7 +44,7 @@ func (t *tenant) copyStream(old *stream.Stream, dir string) error {
 	if err != nil {
 		return errors.Join(err, t.discardStream(s))
 	}
-	if err := takeover.Duplicate(s, old); err != nil {
+	if err := migrate.Duplicate(s, old); err != nil {
 		return errors.Join(err, rs.undo(s))
 	}
 	return rs.serve(s)

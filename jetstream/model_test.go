@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/seedtest"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -126,7 +126,7 @@ func (m *modelStream) ack(c *modelConsumer, seq uint64) {
 // what a model says that was written without a thought of speed. [J-13] [J-25]
 // [J-33] [J-36]
 func TestModel(t *testing.T) {
-	from, to := seedtest.Range(60)
+	from, to := testutil.Seeds(60)
 	for seed := from; seed < to; seed++ {
 		r := &modelRun{t: t, rng: rand.New(rand.NewPCG(seed, 9))}
 		if err := r.run(); err != nil {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/peers"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // Copies are created, moved and removed by changing the stream's members in the list. The stream's
@@ -38,7 +38,7 @@ func (t *tenant) enlistMoved(s *stream.Stream, next *api.StreamConfig) *api.Erro
 		return err
 	}
 	if m := t.member(s); m != nil && next.Replicas <= 1 && !m.Leadership().Leads { // see shrinksToSurvivor
-		if m.GoOnAlone() != nil || !m.AwaitLeader(peers.Patience) {
+		if m.GoOnAlone() != nil || !m.AwaitLeader(rpc.Timeout) {
 			return api.ErrClusterNotAvail
 		}
 	}
@@ -47,7 +47,7 @@ func (t *tenant) enlistMoved(s *stream.Stream, next *api.StreamConfig) *api.Erro
 
 // shrinksToSurvivor reports whether an update asks for one replica of a stream that has two, and has lost
 // the other one. It needs no leader: m has all that was acknowledged.
-func (r *request) shrinksToSurvivor(m *member.Member, l *meta.Listing) bool {
+func (r *request) shrinksToSurvivor(m *replica.Member, l *meta.Listing) bool {
 	var q api.StreamRequest
 	return r.decode(&q) == nil && q.Replicas <= 1 && l.Settings.Replicas <= 2 && m.LostPartner() != ""
 }

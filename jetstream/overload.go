@@ -5,8 +5,8 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/jetstream/advisory"
-	"github.com/midge-nats/midge/jetstream/callqueue"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
 // When ten thousand calls wait, their callers have timed out long ago. Answering the
@@ -14,13 +14,13 @@ import (
 // calls are dropped together, and the server answers in time again. [J-128]
 
 // enqueue hands a call to the workers, or drops it and others with it.
-func (e *Engine) enqueue(p *core.Publisher, who callqueue.Caller, r *request) bool {
+func (e *Engine) enqueue(p *core.Publisher, who rpc.Caller, r *request) bool {
 	started, dropped := e.admit(who, r)
 	if dropped > 0 {
 		e.system.Drop(drops.TooManyRequests, int64(dropped), func() drops.Example { return drops.Example{Subject: r.subject, Messages: int64(dropped)} })
 		e.log.Warnf("JetStream API queue limit reached: %d requests are dropped", dropped)
-		e.advise(p, e.system, advisory.Prefix+"API.LIMIT_REACHED", "advisory.v1.api_limit_reached", func(ev advisory.Event) any {
-			return &advisory.LimitEvent{Event: ev, Server: e.opts.ServerName, Dropped: dropped}
+		e.advise(p, e.system, events.AdvisoryPrefix+"API.LIMIT_REACHED", "advisory.v1.api_limit_reached", func(ev events.Advisory) any {
+			return &events.LimitAdvisory{Advisory: ev, Server: e.opts.ServerName, Dropped: dropped}
 		})
 	}
 	return started
@@ -28,7 +28,7 @@ func (e *Engine) enqueue(p *core.Publisher, who callqueue.Caller, r *request) bo
 
 // admit queues a call, or returns how many calls it dropped because the queue is full. Read-only
 // calls have their own limit; exceeding it drops only read-only calls.
-func (e *Engine) admit(who callqueue.Caller, r *request) (started bool, dropped int) {
+func (e *Engine) admit(who rpc.Caller, r *request) (started bool, dropped int) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	if !e.started {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream/advisory"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -27,7 +27,7 @@ func TestTooManyCalls(t *testing.T) {
 			faults := &vfs.Faults{FS: vfs.NewMem()}
 			b := startBench(t, faults, func(o *Options) { o.MaxCalls, o.MaxQuestions = 5, 3 })
 			told := make(chan int, 10)
-			_, err := b.engine.system.Handle(advisory.Prefix+"API.LIMIT_REACHED", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			_, err := b.engine.system.Handle(events.AdvisoryPrefix+"API.LIMIT_REACHED", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				var ev struct {
 					Type, Server string
 					Dropped      int

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream/direct"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/stream"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -47,7 +46,7 @@ func TestPanicFailsOneDirectGet(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	in := b.inbox()
 	storeless := &stream.Stream{Name: "S", Env: b.engine.tenant("APP").streamEnv}
-	b.engine.enqueueRead(&direct.Get{Stream: storeless, Request: direct.Request{Reply: []byte(in.subject), Body: []byte(`{"seq":1}`)}})
+	b.engine.enqueueRead(&stream.DirectGet{Stream: storeless, DirectRequest: stream.DirectRequest{Reply: []byte(in.subject), Body: []byte(`{"seq":1}`)}})
 	if m, err := in.next(); err != nil || m.status() != "500 "+core.ErrInternal.Error() {
 		t.Errorf("the response is %q, %v", m.status(), err)
 	}

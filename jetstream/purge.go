@@ -5,8 +5,8 @@ import (
 	"path"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // purgeAccount answers ACCOUNT.PURGE. The account need not exist any more. In a cluster each server

@@ -6,9 +6,8 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/callqueue"
-	"github.com/midge-nats/midge/jetstream/direct"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // AnswerDirect implements Host. A mirror may lag behind its origin or still have deleted messages;
@@ -21,7 +20,7 @@ func (t *tenant) AnswerDirect(s *stream.Stream, name string) (subs []*core.Subsc
 	}
 	base := api.Prefix + api.DirectPrefix + name
 	for _, subj := range []string{base, base + ".>"} {
-		sub, err := t.account.Handle(subj, direct.QueueGroup, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+		sub, err := t.account.Handle(subj, stream.DirectQueueGroup, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
 			from := s
 			if name != s.Name {
 				other := t.stream(name)
@@ -29,7 +28,7 @@ func (t *tenant) AnswerDirect(s *stream.Stream, name string) (subs []*core.Subsc
 					t.engine.workers.Go("jetstream mirror", func() { t.account.Unhandle(sub) })
 					return false
 				}
-				if other != nil && (m.NeededPosition() != core.Position{} || !direct.HaveSame(s, other)) {
+				if other != nil && (m.NeededPosition() != core.Position{} || !stream.HaveSame(s, other)) {
 					from = other
 				}
 			}
@@ -49,7 +48,7 @@ func (t *tenant) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg,
 	if len(m.Reply) == 0 {
 		return true
 	}
-	g := &direct.Get{Stream: s, Caller: callqueue.CallerOf(p, m)}
+	g := &stream.DirectGet{Stream: s, Caller: rpc.CallerOf(p, m)}
 	g.Reply, g.Header, g.Body, g.Needs = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload()), m.NeededPosition()
 	if len(m.Subject) > behind {
 		g.Last = bytes.Clone(m.Subject[behind:])
@@ -58,7 +57,7 @@ func (t *tenant) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg,
 }
 
 // enqueueRead hands a direct get to the readers.
-func (e *Engine) enqueueRead(g *direct.Get) bool {
+func (e *Engine) enqueueRead(g *stream.DirectGet) bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.started && e.reads.Push(g.Caller, g)
@@ -67,7 +66,7 @@ func (e *Engine) enqueueRead(g *direct.Get) bool {
 // serveReads answers direct gets. They may wait for the disk, but not for a stream's goroutine.
 func (e *Engine) serveReads() {
 	p := e.broker.NewPublisher(core.KindJetStream)
-	e.reads.Work(func(g *direct.Get) {
+	e.reads.Work(func(g *stream.DirectGet) {
 		if err := p.Guard("a direct get of", g.Stream.Name, func() { e.serveRead(p, g) }); err != nil {
 			g.Fail(p, err)
 		}
@@ -76,7 +75,7 @@ func (e *Engine) serveReads() {
 }
 
 // serveRead answers a direct get, or holds it if its replica is behind the connection's writes.
-func (e *Engine) serveRead(p *core.Publisher, g *direct.Get) {
+func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	if g.Serve(p) {
 		return
 	}

@@ -8,10 +8,9 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/callqueue"
-	"github.com/midge-nats/midge/jetstream/direct"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // A direct get carries the position up to which its connection has written (core/position.go). A replica
@@ -43,7 +42,7 @@ const (
 // questions.
 type heldReads struct {
 	mu     sync.Mutex // guards the fields below
-	queues map[readQueueKey][]*direct.Get
+	queues map[readQueueKey][]*stream.DirectGet
 	count  int
 }
 
@@ -55,14 +54,14 @@ type readQueueKey struct {
 }
 
 // push reports whether there was room for g, and whether its queue needs a goroutine.
-func (h *heldReads) push(k readQueueKey, g *direct.Get) (ok, first bool) {
+func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.count >= maxHeldReads {
 		return false, false
 	}
 	if h.queues == nil {
-		h.queues = make(map[readQueueKey][]*direct.Get)
+		h.queues = make(map[readQueueKey][]*stream.DirectGet)
 	}
 	waiting, running := h.queues[k]
 	h.queues[k] = append(waiting, g)
@@ -71,7 +70,7 @@ func (h *heldReads) push(k readQueueKey, g *direct.Get) (ok, first bool) {
 }
 
 // take returns the gets of a queue, after done earlier ones have ended. The queue ends if it has none.
-func (h *heldReads) take(k readQueueKey, done int) []*direct.Get {
+func (h *heldReads) take(k readQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.count -= done
@@ -84,7 +83,7 @@ func (h *heldReads) take(k readQueueKey, done int) []*direct.Get {
 
 // holdRead keeps a get that its replica cannot answer yet, and reports whether it did. A get is held
 // only once.
-func (sh *sharing) holdRead(g *direct.Get) bool {
+func (sh *sharing) holdRead(g *stream.DirectGet) bool {
 	if g.Held {
 		return false
 	}
@@ -105,7 +104,7 @@ func (sh *sharing) holdRead(g *direct.Get) bool {
 }
 
 // releaseReads finds a replica for each get, or fails it.
-func (sh *sharing) releaseReads(p *core.Publisher, k readQueueKey, gets []*direct.Get) {
+func (sh *sharing) releaseReads(p *core.Publisher, k readQueueKey, gets []*stream.DirectGet) {
 	needs := gets[0].Needs
 	for _, g := range gets {
 		if needs.Before(g.Needs) {
@@ -122,7 +121,7 @@ func (sh *sharing) releaseReads(p *core.Publisher, k readQueueKey, gets []*direc
 				continue
 			}
 		} else if found != nil && found.Server != sh.engine.opts.ServerName {
-			if sh.peers.Request(found.Server, callRead, &forwardedRead{k.Key, g.Request}) == nil {
+			if sh.peers.Request(found.Server, callRead, &forwardedRead{k.Key, g.DirectRequest}) == nil {
 				continue
 			}
 		}
@@ -307,7 +306,7 @@ func (sh *sharing) listedCreated(k meta.Key) (int64, *api.Error) {
 // forwardedRead is a direct get that another server is to answer.
 type forwardedRead struct {
 	Key meta.Key `json:"key"`
-	direct.Request
+	stream.DirectRequest
 }
 
 // serveForwardedRead queues a get that another server has held.
@@ -316,7 +315,7 @@ func (sh *sharing) serveForwardedRead(p *core.Publisher, f *forwardedRead) {
 	if s == nil {
 		return // it has just gone, like a subscriber whose interest is still known
 	}
-	g := &direct.Get{Request: f.Request, Stream: s, Caller: callqueue.CallerAt(f.Reply), Held: true}
+	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerAt(f.Reply), Held: true}
 	serve := func(p *core.Publisher) {
 		if !sh.engine.enqueueRead(g) {
 			g.Refuse(p)

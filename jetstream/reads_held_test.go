@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/direct"
-	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -33,7 +33,7 @@ func TestHeldReadsAreBounded(t *testing.T) {
 	var k readQueueKey
 	push := func(wantOK, wantFirst bool) {
 		t.Helper()
-		if ok, first := h.push(k, new(direct.Get)); ok != wantOK || first != wantFirst {
+		if ok, first := h.push(k, new(stream.DirectGet)); ok != wantOK || first != wantFirst {
 			t.Fatalf("with %d held: ok %v, first %v", h.count, ok, first)
 		}
 	}

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/reconcile"
-	"github.com/midge-nats/midge/jetstream/registrar"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // This file observes what the server has of a stream, and takes the steps that reconcile.Next chooses.
@@ -130,7 +130,7 @@ func (p *pass) observe(k meta.Key, want *meta.Listing) *reconcile.Local {
 	}
 	have.Replica = &reconcile.Replica{
 		Group: m.Group(), Members: m.Wanted(), Removed: m.Ended(), LeftOut: m.LeftOut(), Failed: isDueToReopen(m), Leads: m.Leadership().Leads,
-		Leaderless: m.LacksLeader(registrar.ElectionPatience),
+		Leaderless: m.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(m)
 	if have.Replica.Leads && want != nil && want.Settings != nil {
@@ -236,7 +236,7 @@ func (t *tenant) recoverOffline(name string) {
 
 // replaceReplica quarantines a replica, and creates an empty one if the stream is assigned to this
 // server. change is held.
-func (t *tenant) replaceReplica(s *stream.Stream, m *member.Member, want *meta.Listing) error {
+func (t *tenant) replaceReplica(s *stream.Stream, m *replica.Member, want *meta.Listing) error {
 	if err := errors.Join(t.closeStream(s), t.setAsideCopy(s)); err != nil {
 		if layout.Look(t.engine.opts.FS, s.Dir) == layout.HoldsStream { // a retry must not create a second one beside it
 			t.reopenLater(s, err)
@@ -250,13 +250,13 @@ func (t *tenant) replaceReplica(s *stream.Stream, m *member.Member, want *meta.L
 }
 
 // isPartnerRemoved reports whether a replica is one of two, and the other one's server is lost and removed.
-func (sh *sharing) isPartnerRemoved(m *member.Member) bool {
+func (sh *sharing) isPartnerRemoved(m *replica.Member) bool {
 	partner := m.LostPartner()
 	return partner != "" && sh.site.State().Memberships[partner].Removed
 }
 
 // isDueToReopen reports whether a replica has failed at least reopenInterval ago.
-func isDueToReopen(m *member.Member) bool {
+func isDueToReopen(m *replica.Member) bool {
 	failed := m.Failed()
 	return failed != nil && time.Since(*failed) > reopenInterval
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/quorum"
-	"github.com/midge-nats/midge/jetstream/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 )
 
 // This file tells operators and other servers which streams do not agree with their assignments.
@@ -57,7 +57,7 @@ func (sh *sharing) listObstacles() (list []cluster.Obstacle) {
 
 // describeDifference returns how a group differs from its assignment, "" if it does not. others are
 // its members beside this server's.
-func (sh *sharing) describeDifference(k meta.Key, want *meta.Listing, others []quorum.Copy) string {
+func (sh *sharing) describeDifference(k meta.Key, want *meta.Listing, others []raft.Copy) string {
 	members := []reconcile.Member{{Server: sh.engine.opts.ServerName}}
 	for i := range others {
 		members = append(members, reconcile.Member{Server: others[i].Server, Learner: others[i].Learns()})

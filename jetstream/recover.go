@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 

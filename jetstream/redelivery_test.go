@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/advisory"
+	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -38,7 +38,7 @@ func TestGivenUpMessageStays(t *testing.T) {
 				"durable_name": "bill", "ack_policy": "explicit", "ack_wait": time.Second, "max_deliver": deliveries,
 			}))
 			must(t, b.createConsumer("S", map[string]any{"durable_name": "mail", "ack_policy": "explicit"}))
-			given := b.listen(advisory.Prefix + "CONSUMER.MAX_DELIVERIES.>")
+			given := b.listen(events.AdvisoryPrefix + "CONSUMER.MAX_DELIVERIES.>")
 			fill(t, b, "a", "a")
 			for range deliveries {
 				_, err := b.fetch("S", "bill", 1)

@@ -4,20 +4,20 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/quorum"
-	"github.com/midge-nats/midge/jetstream/regroup"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // newRegroup creates this server's Regrouper, which reassembles the streams of a former cluster.
-func (sh *sharing) newRegroup() *regroup.Regrouper {
+func (sh *sharing) newRegroup() *migrate.Regrouper {
 	e := sh.engine
-	return regroup.New(regroup.Options{
+	return migrate.NewRegrouper(migrate.RegroupOptions{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return sh.site.State() }, Streams: &sh.streams, Peers: sh.peers,
 		Begin: sh.beginFormer, Consumers: e.takeover.Consumers, Ready: func() bool { return !sh.holdsStreams() },
 		Attend: func(k meta.Key) { sh.reconcileStreams(k.Account, []string{k.Stream}) },
@@ -30,7 +30,7 @@ func (sh *sharing) newRegroup() *regroup.Regrouper {
 
 // beginFormer starts a former cluster's stream from the chosen copy, to be replicated to other
 // servers.
-func (sh *sharing) beginFormer(b *regroup.Beginning) error {
+func (sh *sharing) beginFormer(b *migrate.Beginning) error {
 	c := b.Copy
 	t := sh.engine.tenant(c.Account)
 	if t == nil {
@@ -78,7 +78,7 @@ func (sh *sharing) beginFormer(b *regroup.Beginning) error {
 // completeCopies gives the copies that a stream lacks to servers that have come since; this server
 // leads it. Of a former cluster's stream it notes that nobody begins the group again, once a second
 // copy has everything. change is held. [JC-37]
-func (t *tenant) completeCopies(m *member.Member, l *meta.Listing) {
+func (t *tenant) completeCopies(m *replica.Member, l *meta.Listing) {
 	if l.Group != m.Group() {
 		return
 	}
@@ -89,7 +89,7 @@ func (t *tenant) completeCopies(m *member.Member, l *meta.Listing) {
 			entry.Members = servers
 		}
 	}
-	if l.Former != nil && l.Holder != "" && slices.ContainsFunc(m.Copies(), func(c quorum.Copy) bool { return !c.Learns() }) && m.Stream.SaveGroup(l.Group) == nil {
+	if l.Former != nil && l.Holder != "" && slices.ContainsFunc(m.Copies(), func(c raft.Copy) bool { return !c.Learns() }) && m.Stream.SaveGroup(l.Group) == nil {
 		entry.Holder = ""
 	}
 	if entry.Holder == l.Holder && len(entry.Members) == len(l.Members) {

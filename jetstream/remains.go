@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // Remains are the files of a deleted stream or a purged account that belong to no open stream:

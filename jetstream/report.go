@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // stats returns the server's totals.

@@ -8,11 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/reserve"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/stream"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -117,8 +116,8 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 	for cause, want := range map[error]string{
 		vfs.ErrNoSpace: "the disk is full", syscall.EDQUOT: "the disk is full", syscall.EMFILE: "too many open files", syscall.ENOMEM: "cannot allocate memory",
 	} {
-		log := new(logtest.Log)
-		r := reserve.New(reserve.Options{FS: vfs.NewMem(), Dir: "/data", Log: log})
+		log := new(testutil.Log)
+		r := NewReserve(ReserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
 			r.Refuse(fmt.Errorf("%w: %w", store.ErrFull, cause))
 			r.Update()

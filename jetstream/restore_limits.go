@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/peers"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // A restore that finds no room checks again for between one and three times roomTimeout. Replicas
@@ -27,7 +27,7 @@ type restoreLimits struct {
 	unreplicated int64
 	// elsewhere is what the account had on other servers when they were asked, nil before that. What
 	// they report by themselves is a second old, in which a restore can store any amount.
-	elsewhere *peers.UsageByTier
+	elsewhere *rpc.UsageByTier
 }
 
 // AdmitBytes implements takeover.Limits.

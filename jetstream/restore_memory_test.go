@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/backup"
+	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )

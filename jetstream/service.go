@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/callqueue"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -151,7 +151,7 @@ func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) b
 	if r.account == nil && r.owner == "" {
 		return true
 	}
-	return e.enqueue(p, callqueue.CallerOf(p, m), r)
+	return e.enqueue(p, rpc.CallerOf(p, m), r)
 }
 
 // identify resolves the caller's account and the tenant that the call is about, and reports whether the

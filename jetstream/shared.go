@@ -10,21 +10,18 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/callqueue"
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/ingress"
-	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/peers"
-	"github.com/midge-nats/midge/jetstream/reconcile"
-	"github.com/midge-nats/midge/jetstream/registrar"
-	"github.com/midge-nats/midge/jetstream/regroup"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // If cluster_size is set, all servers of a system serve streams and keep one list of them
-// (jetstream/cluster). The leader of the list decides where a new stream goes, and checks that no
+// (jetstream/internal/cluster). The leader of the list decides where a new stream goes, and checks that no
 // two streams have a name or subject in common; the servers that have the stream do the rest.
 
 // sharing is this server's part in that.
@@ -32,20 +29,20 @@ type sharing struct {
 	engine     *Engine
 	site       *cluster.Site
 	streams    meta.Directory
-	subjects   ingress.Index // of those streams
-	peers      *peers.Peers
+	subjects   stream.SubjectIndex // of those streams
+	peers      *rpc.Endpoint
 	reconciler reconcile.Loop
-	copies     member.Registry
+	copies     replica.Registry
 	placer     cluster.Placer
-	list       *registrar.Registrar
-	regroup    *regroup.Regrouper
+	list       *cluster.Registrar
+	regroup    *migrate.Regrouper
 	orphans    orphanCache
-	handled    callqueue.Handled
+	handled    rpc.Dedupe
 
 	interrupted interruptedCreates
 
 	heldReads heldReads
-	repeater  *callqueue.Repeater
+	repeater  *rpc.Repeater
 	work      func(r *request)                      // answers a call; a field, since the calls use it
 	serve     func(p *core.Publisher, f *forwarded) // the same for one that is handed over
 
@@ -58,7 +55,7 @@ type sharing struct {
 
 	obstacles atomic.Pointer[[]cluster.Obstacle] // for the next announcement
 
-	elsewhere  peers.StoredElsewhere
+	elsewhere  rpc.StoredElsewhere
 	held       atomic.Bool  // see holdsStreams
 	opening    atomic.Bool  // held streams are not open yet: new copies wait
 	caughtUp   atomic.Bool  // see healthPatience
@@ -83,15 +80,15 @@ func (e *Engine) startSharing() error {
 	sh.streams.Warn, sh.work, sh.serve = e.log.Errorf, (*request).handle, e.serveForwarded
 	sh.reconciler.Go, sh.reconciler.Reconcile = e.broker.Go, sh.reconcileStreams
 	sh.subjects.NewThrottle = sh.newThrottle
-	sh.peers = peers.New(peers.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Answer: sh.answerCall})
-	sh.regroup, sh.repeater = sh.newRegroup(), &callqueue.Repeater{Broker: e.broker, System: e.system, Stop: sh.stop}
+	sh.peers = rpc.NewEndpoint(rpc.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Answer: sh.answerCall})
+	sh.regroup, sh.repeater = sh.newRegroup(), &rpc.Repeater{Broker: e.broker, System: e.system, Stop: sh.stop}
 	var err error
 	sh.site, err = cluster.Open(cluster.Options{
 		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: sh.describePlace,
 		Store:    file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.IsFull},
 		Unsynced: !e.opts.SyncAlways,
 		Send:     sh.peers.SendGroups,
-		Tell:     func(m []byte) { sh.peers.Send(peers.All, m) },
+		Tell:     func(m []byte) { sh.peers.Send(rpc.All, m) },
 		Join:     sh.joinGroup,
 		Left:     func() { sh.streams.Clear(); sh.subjects.Clear(); sh.allListed.Store(false) }, SetBack: e.opts.Restart,
 		Led: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishListElected(st) }) },
@@ -108,7 +105,7 @@ func (e *Engine) startSharing() error {
 	if err != nil {
 		return err
 	}
-	sh.list = &registrar.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Handled: &sh.handled, Log: e.log, Blocks: sh.regroup.BlocksStream, Admit: e.admitListed}
+	sh.list = &cluster.Registrar{Server: e.opts.ServerName, Site: sh.site, Streams: &sh.streams, Peers: sh.peers, Placer: &sh.placer, Handled: &sh.handled, Log: e.log, Blocks: sh.regroup.BlocksStream, Admit: e.admitListed}
 	sh.placer.Recall(sh.site)
 	sh.lostMeta = !sh.site.CameWithList() && e.standby.Former() == ""
 	e.shared.Store(sh)
@@ -156,18 +153,18 @@ func (sh *sharing) describePlace() cluster.Place {
 }
 
 // answerCall handles another server's call.
-func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error) {
+func (sh *sharing) answerCall(p *core.Publisher, c *rpc.Request) (any, *api.Error) {
 	switch c.What {
 	case callServe:
 		return answerWith(c, func(f *forwarded) (any, *api.Error) {
 			sh.engine.serveForwarded(p, f)
 			return nil, nil
 		})
-	case registrar.CallList, registrar.CallUnlist:
+	case cluster.CallList, cluster.CallUnlist:
 		return nil, sh.list.Answer(c)
 	case callDescribe:
 		return answerWith(c, func(q *describeQuestion) (any, *api.Error) { return sh.describeStreams(q), nil })
-	case peers.CallUsage:
+	case rpc.CallUsage:
 		return answerWith(c, func(account *string) (any, *api.Error) { return sh.usage(*account), nil })
 	case callOrphans:
 		return answerWith(c, func(q *orphanQuestion) (any, *api.Error) { return sh.reportOrphans(q) })
@@ -182,16 +179,16 @@ func (sh *sharing) answerCall(p *core.Publisher, c *peers.Call) (any, *api.Error
 			sh.serveForwardedRead(p, f)
 			return nil, nil
 		})
-	case regroup.Call:
+	case migrate.RegroupMethod:
 		return sh.regroup.Answer(c)
-	case member.CallMessage:
+	case replica.CallMessage:
 		return sh.copies.AnswerPeer(c)
 	}
 	return nil, api.ErrBadRequest
 }
 
 // answerWith decodes the body of a call and passes it to answer.
-func answerWith[Q, A any](c *peers.Call, answer func(q *Q) (A, *api.Error)) (any, *api.Error) {
+func answerWith[Q, A any](c *rpc.Request, answer func(q *Q) (A, *api.Error)) (any, *api.Error) {
 	q := new(Q)
 	if err := c.Read(q); err != nil {
 		return nil, err
@@ -236,7 +233,7 @@ func (sh *sharing) startUpkeep() {
 func (sh *sharing) upkeep() {
 	wasCurrent := false
 	group.Every(upkeepInterval, sh.stop, func() {
-		stored := make(map[string]peers.Stored)
+		stored := make(map[string]rpc.Stored)
 		for _, t := range sh.engine.tenantList() {
 			t.used.Report(stored, t.name, t.accounting().Tiers)
 		}
@@ -255,7 +252,7 @@ func (sh *sharing) upkeep() {
 		}
 		wasCurrent = current
 		if current && !sh.caughtUp.Load() && !sh.opening.Load() && sh.reconciler.IsSettled() { // only here are all copies known to be open
-			sh.caughtUp.Store(!slices.ContainsFunc(sh.copies.All(), func(m *member.Member) bool { return m.IsBehind(0) }))
+			sh.caughtUp.Store(!slices.ContainsFunc(sh.copies.All(), func(m *replica.Member) bool { return m.IsBehind(0) }))
 		}
 		sh.placer.Remember(sh.site)
 	})
@@ -282,7 +279,7 @@ func (sh *sharing) offerStream(s *stream.Stream) {
 	}
 	sh.allListed.Store(false)
 	// A copy without a leader speaks for its stream too: the others may have lost their disks. [JC-95]
-	if !t.leads(s) && (t.listing(s.Name) != nil || !t.member(s).LacksLeader(registrar.ElectionPatience)) {
+	if !t.leads(s) && (t.listing(s.Name) != nil || !t.member(s).LacksLeader(cluster.ElectionTimeout)) {
 		return
 	}
 	t.change.Lock()

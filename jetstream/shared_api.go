@@ -9,12 +9,10 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/callqueue"
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/peers"
-	"github.com/midge-nats/midge/jetstream/registrar"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -48,7 +46,7 @@ func (r *request) claim() (bool, *api.Error) {
 		return false, nil
 	}
 	if r.watch && (r.isReadOnly() || api.IsRepeatable(r.call.typ)) {
-		sh.repeater.Watch(callqueue.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
+		sh.repeater.Watch(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
 	}
 	r.watch = false
 	scope := r.streamToken()
@@ -109,14 +107,14 @@ const maxHeld = 1000
 // holdCall keeps a call until the list or the stream has a leader again, and reports whether it did.
 // The wait and the number of held calls are bounded, and nothing is held after long without a leader.
 func (sh *sharing) holdCall(r *request, since time.Time, find func() (server string, known bool)) bool {
-	if r.held || time.Since(since) > registrar.ElectionPatience || sh.heldCalls.Load() >= maxHeld {
+	if r.held || time.Since(since) > cluster.ElectionTimeout || sh.heldCalls.Load() >= maxHeld {
 		return false
 	}
 	sh.heldCalls.Add(1)
 	r.held = true
 	sh.engine.workers.Go("jetstream held call", func() {
 		defer sh.heldCalls.Add(-1)
-		deadline := time.Now().Add(registrar.ElectionPatience)
+		deadline := time.Now().Add(cluster.ElectionTimeout)
 		leader, known := find()
 		for ; !known && time.Now().Before(deadline); leader, known = find() {
 			if <-time.After(10 * time.Millisecond); !sh.engine.isStarted() {
@@ -203,7 +201,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 // awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none.
 // A request that uses the name again would take that stream for its own.
 func (t *tenant) awaitDeleted(name, id string) {
-	for deadline := time.Now().Add(peers.Patience); id != "" && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(rpc.Timeout); id != "" && time.Now().Before(deadline); {
 		s, l := t.stream(name), t.listing(name)
 		if (s == nil || identity(s) != id) && (l == nil || l.ID != id || l.Settings == nil) || !t.pause(time.Millisecond) {
 			return
@@ -305,7 +303,7 @@ func (t *tenant) listAll(names []string) (list []*api.StreamInfo, missing []stri
 }
 
 // usage returns what this server has stored for an account.
-func (sh *sharing) usage(account string) (u peers.Usage) {
+func (sh *sharing) usage(account string) (u rpc.Usage) {
 	if t := sh.engine.tenant(account); t != nil {
 		u.Usage = t.usageHere(0)
 		for tier := 1; tier <= api.MaxReplicas && t.accounting().Tiers; tier++ {
@@ -316,7 +314,7 @@ func (sh *sharing) usage(account string) (u peers.Usage) {
 }
 
 // usageElsewhere adds up what other servers have stored for the account, by tier.
-func (t *tenant) usageElsewhere() (sums peers.UsageByTier) {
+func (t *tenant) usageElsewhere() (sums rpc.UsageByTier) {
 	if sh := t.engine.shared.Load(); sh != nil {
 		return sh.peers.AskUsage(sh.site.State().Others(sh.engine.opts.ServerName), t.name)
 	}

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/cluster"
-	"github.com/midge-nats/midge/jetstream/meta"
-	"github.com/midge-nats/midge/jetstream/reconcile"
-	"github.com/midge-nats/midge/jetstream/stream"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // leaderPatience is how long the list may lack a leader, or a copy lag, before that is a health problem.

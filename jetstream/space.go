@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/member"
-	"github.com/midge-nats/midge/jetstream/quorum"
-	"github.com/midge-nats/midge/jetstream/reserve"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
 )
 
 // This file has what a server does about full disks, its own and those of others. [J-70]
@@ -18,12 +17,12 @@ const (
 	newConsumerBytes = 4 << 10
 )
 
-var errDiskFull = errors.New("the disk is full: " + reserve.Remedy)
+var errDiskFull = errors.New("the disk is full: " + Remedy)
 
 // newReserve returns the reserve of the store directory.
-func (e *Engine) newReserve() *reserve.Reserve {
+func (e *Engine) newReserve() *Reserve {
 	o := &e.opts
-	opt := reserve.Options{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes}
+	opt := ReserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes}
 	if e.sharesStreams() && o.Free != nil {
 		opt.Free, opt.Used = func() int64 { return o.Free(o.Dir) }, e.disk.Load
 	}
@@ -32,7 +31,7 @@ func (e *Engine) newReserve() *reserve.Reserve {
 			sh.site.Announce()
 		}
 	}
-	return reserve.New(opt)
+	return NewReserve(opt)
 }
 
 // isOnDisk reports whether a stream has files. Replicas do, whatever their storage.
@@ -59,14 +58,14 @@ func (t *tenant) IsDiskFull() bool { return t.engine.reserve.IsFull() }
 
 // avoidFullDisks keeps a replicated stream working while disks are full: a server with space leads it if
 // that helps, and otherwise it can at least be purged.
-func (sh *sharing) avoidFullDisks(m *member.Member) {
+func (sh *sharing) avoidFullDisks(m *replica.Member) {
 	st := sh.site.State()
 	switch {
 	case !st.HasFullDisk():
 	case st.LacksSpace(m.Wanted()):
 		m.YieldIfStalled()
 	case m.Leadership().Leads && sh.engine.reserve.IsFull():
-		able := slices.DeleteFunc(m.Copies(), func(c quorum.Copy) bool { return st.IsDiskFull(c.Server) })
+		able := slices.DeleteFunc(m.Copies(), func(c raft.Copy) bool { return st.IsDiskFull(c.Server) })
 		if server := st.Successor(able, new(api.StepDownRequest)); server != "" {
 			m.ResignTo(server)
 		}
@@ -80,7 +79,7 @@ func (e *Engine) spaceProblems() []api.HealthProblem {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream cannot write its journal: free space on the disk"}}
 	}
 	if e.reserve.IsFull() {
-		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream refuses messages, since the disk is full: " + reserve.Remedy, Notice: true}}
+		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream refuses messages, since the disk is full: " + Remedy, Notice: true}}
 	}
 	return nil
 }

@@ -3,9 +3,9 @@ package jetstream
 import (
 	"path"
 
-	"github.com/midge-nats/midge/jetstream/meta"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // Of two streams with one name the newer one is served, and the older one is quarantined: it was deleted,

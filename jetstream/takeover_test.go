@@ -7,9 +7,9 @@ import (
 	"testing/fstest"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/takeover"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -32,7 +32,7 @@ func TestTakeoverKeepsNamesApart(t *testing.T) {
 	disk := vfs.Folding{FS: vfs.NewMem()}
 	must(t, disk.MkdirAll("data"))
 	for _, before := range []bool{false, true} {
-		list, err := takeover.Import(takeover.Options{FS: disk, Dir: "data", Originals: root})
+		list, err := migrate.Import(migrate.Options{FS: disk, Dir: "data", Originals: root})
 		if err != nil || len(list) != len(want) {
 			t.Fatal(list, err)
 		}

@@ -12,10 +12,10 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/origin"
-	"github.com/midge-nats/midge/jetstream/peers"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/stream"
 )
 
 // tenant is an account with JetStream enabled.
@@ -30,8 +30,8 @@ type tenant struct {
 	findDir sync.Once // finds dir
 	dir     string    // of its file streams; use folder
 
-	used                peers.Meter
-	unreplicated        peers.Meter // what the replicas of streams that are being restored will take
+	used                rpc.Meter
+	unreplicated        rpc.Meter // what the replicas of streams that are being restored will take
 	apiTotal, apiErrors atomic.Uint64
 
 	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
@@ -63,7 +63,7 @@ func newTenant(e *Engine, acc *core.Account) *tenant {
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
 		Account: acc, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: t, Halted: t.reopenHalted,
-		Readers: origin.NewReaders(acc, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), Folder: t.folder}),
+		Readers: source.NewReaders(acc, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), Folder: t.folder}),
 	}
 	return t
 }

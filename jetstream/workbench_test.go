@@ -13,9 +13,9 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -29,7 +29,7 @@ type bench struct {
 	engine  *Engine
 	publish *core.Publisher // of the test's goroutine
 	off     chan struct{}   // closed when nothing will be answered any more
-	logged  *logtest.Log
+	logged  *testutil.Log
 	dying   atomic.Bool // refusals are only due to the engine's end
 
 	mu      sync.Mutex
@@ -69,7 +69,7 @@ const patience = 20 * time.Second
 
 // newBench starts an engine on a disk.
 func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserver) (*bench, error) {
-	log := new(logtest.Log)
+	log := new(testutil.Log)
 	b := &bench{group: new(group.Group), off: make(chan struct{}), logged: log, inboxes: map[string]*inboxOf{}}
 	b.broker = core.New(b.group, log)
 	system := b.broker.Account("$SYS")

@@ -6,7 +6,6 @@ import (
 	"bytes"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/gatewayreply"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
@@ -65,8 +64,8 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 // mayReceive reports whether the other server may send a subject, apart from replies to requests
 // that it was sent. The rules apply to the subject without a gateway's reply prefix.
 func (c *Conn) mayReceive(subj []byte) bool {
-	if gatewayreply.Is(subj) {
-		_, _, subj = gatewayreply.Split(subj)
+	if core.IsGatewayReply(subj) {
+		_, _, subj = core.SplitGatewayReply(subj)
 	}
 	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, servicePrefix) || bytes.HasPrefix(subj, ackPrefix)
 }

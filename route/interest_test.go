@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -20,7 +20,7 @@ func newRoutedManager(t *testing.T, answer <-chan struct{}) *Manager {
 	t.Helper()
 	goroutines := new(group.Group)
 	m := New(Deps{
-		Broker:     core.New(goroutines, new(logtest.Log)),
+		Broker:     core.New(goroutines, new(testutil.Log)),
 		Info:       func() *protocol.Info { return &protocol.Info{ServerID: "A", ServerName: "A"} },
 		System:     func() *core.Account { return nil },
 		Authorize:  func(_, _ string) bool { return true },

@@ -17,8 +17,8 @@ import (
 	js "github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/logtest"
-	"github.com/midge-nats/midge/jetstream/reserve"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream"
 )
 
 // onVolumes is a cluster, or a single server, whose disks can be full.
@@ -28,7 +28,7 @@ type onVolumes struct {
 	volumes []*volume
 	routes  []string // addresses
 	servers []*Server
-	logs    []*logtest.Log
+	logs    []*testutil.Log
 	client  js.JetStream
 	acked   map[string]uint64 // the last sequence, by stream
 }
@@ -39,7 +39,7 @@ func startOnVolumes(t *testing.T, size int, capacity int64) *onVolumes {
 	t.Helper()
 	c := &onVolumes{t: t, servers: make([]*Server, size), routes: make([]string, size), acked: make(map[string]uint64)}
 	for i := range size {
-		c.dirs, c.volumes, c.logs = append(c.dirs, t.TempDir()), append(c.volumes, newVolume(capacity)), append(c.logs, new(logtest.Log))
+		c.dirs, c.volumes, c.logs = append(c.dirs, t.TempDir()), append(c.volumes, newVolume(capacity)), append(c.logs, new(testutil.Log))
 		volumes.Store(c.dirs[i], c.volumes[i])
 	}
 	t.Cleanup(func() {
@@ -248,7 +248,7 @@ func TestDisksFilledByOthers(t *testing.T) {
 				v.fill()
 			}
 			c.await("the log names the way out", func(ctx context.Context) error {
-				if !strings.Contains(c.logs[0].String(), reserve.Remedy) {
+				if !strings.Contains(c.logs[0].String(), jetstream.Remedy) {
 					return errors.Join(errors.New("it does not"), c.publish(ctx, "BIG", 64<<10))
 				}
 				return nil
@@ -258,9 +258,9 @@ func TestDisksFilledByOthers(t *testing.T) {
 				c.restartAll()
 			}
 			c.awaitRefusal()
-			c.awaitHealth(0, http.StatusOK, reserve.Remedy)
+			c.awaitHealth(0, http.StatusOK, jetstream.Remedy)
 			if x.servers == 1 {
-				if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), reserve.Remedy) {
+				if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), jetstream.Remedy) {
 					t.Errorf("a new stream on the full disk: %v", err)
 				}
 			}
@@ -294,7 +294,7 @@ func TestOneDiskOfThreeIsFull(t *testing.T) {
 	full := c.findLeader()
 	c.volumes[full].fill()
 	c.store("BIG", 400)
-	c.awaitHealth(full, http.StatusServiceUnavailable, reserve.Remedy)
+	c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.Remedy)
 	c.await("purge", c.purge)
 	c.awaitRecovery()
 }

@@ -8,11 +8,10 @@ import (
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/standby"
 )
 
 // Among servers with JetStream that do not share their streams, only one serves them;
-// jetstream/standby decides which. This file discovers the other servers, at the start and from
+// jetstream decides which. This file discovers the other servers, at the start and from
 // their statistics.
 
 // seekDuration is how long a server without streams waits at its start for another
@@ -40,10 +39,10 @@ func (s *Server) recallStreams(opts *Options) (wait bool, err error) {
 		return false, err
 	}
 	switch s.jetstream.Load().Standby().Recall(!linked(opts)) {
-	case standby.RoleStandby:
+	case jetstream.RoleStandby:
 		s.broker.SetServer(s.serverBlock(opts))
 		return false, nil
-	case standby.RoleOpen:
+	case jetstream.RoleOpen:
 		if solicits(opts) {
 			return true, nil
 		}

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -57,7 +57,7 @@ func TestConnectErrorReports(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var log logtest.Log
+		var log testutil.Log
 		s.SetLogger(&log, false, false)
 		s.Start()
 		<-time.After(time.Minute)

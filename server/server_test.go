@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/nats-io/nats.go"
@@ -49,7 +49,7 @@ func warned(t *testing.T, opts *server.Options) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var log logtest.Log
+	var log testutil.Log
 	s.SetLogger(&log, false, false)
 	s.Start()
 	s.Shutdown()

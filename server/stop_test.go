@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -31,7 +31,7 @@ func TestShutdownNamesWhatDoesNotEnd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var log logtest.Log
+		var log testutil.Log
 		s.SetLogger(&log, false, false)
 		s.Start()
 		synctest.Wait()
@@ -55,7 +55,7 @@ func TestShutdownWhileStarting(t *testing.T) {
 		}
 		stopped := make(chan struct{})
 		var logged atomic.Int64
-		s.SetLogger(&logtest.Log{Also: func(string) {
+		s.SetLogger(&testutil.Log{Also: func(string) {
 			if logged.Add(1) == line {
 				go func() {
 					s.Shutdown()

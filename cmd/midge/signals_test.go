@@ -12,14 +12,14 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/process"
 	"github.com/midge-nats/midge/server"
 )
 
 // fakeServer notes what signals make of it, and what is logged in between.
 type fakeServer struct {
-	logtest.Log
+	testutil.Log
 	calls     chan string
 	reloadErr error
 }

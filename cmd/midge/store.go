@@ -15,7 +15,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -100,7 +99,7 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && ownfile.Holds(vfs.OS{}, path) || d.IsDir() && d.Name() == "msgs" && (isStreamDir(filepath.Dir(path)) || isOriginal(path)) {
+		if d.IsDir() && metafile.HoldsOwn(vfs.OS{}, path) || d.IsDir() && d.Name() == "msgs" && (isStreamDir(filepath.Dir(path)) || isOriginal(path)) {
 			dirs = append(dirs, path)
 			return filepath.SkipDir
 		}

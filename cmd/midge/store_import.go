@@ -18,14 +18,14 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/process"
+	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store/file"
-	"github.com/midge-nats/midge/jetstream/takeover"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 func (p *program) storeImportCommand(f *storeFlags) *cobra.Command {
-	var what takeover.Options
+	var what jetstream.ImportOptions
 	var configs []string
 	c := &cobra.Command{
 		Use:   "import DIR",
@@ -55,7 +55,7 @@ of "nats stream info --json", or the backup.json of a backup. It may be repeated
 	return c
 }
 
-func (p *program) importStore(dir string, f *storeFlags, configs []string, what takeover.Options) error {
+func (p *program) importStore(dir string, f *storeFlags, configs []string, what jetstream.ImportOptions) error {
 	what.Configs, what.Progress = map[string][]byte{}, p.importProgress()
 	flags := *f
 	for _, name := range configs {
@@ -76,7 +76,7 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 	}
 	what.Dir, what.Free = filepath.ToSlash(dir), freeBytes
 	what.Cipher, what.Key, what.PreviousKey = o.Cipher, o.Key, o.PreviousKey
-	list, err := takeover.Import(what)
+	list, err := jetstream.Import(what)
 	fmt.Fprint(p.status(), "\r\033[K")
 	if err == nil && len(list) == 0 {
 		return withRemedy(fmt.Errorf("no streams of a nats-server in %s", dir), "name its store_dir: the folder that contains jetstream/")
@@ -114,7 +114,7 @@ func portIsFree(config string, o *conf.Options) error {
 }
 
 // showServers prints which nats-servers use the folder, or might.
-func (p *program) showServers(list []takeover.Result, dir string, dry bool) {
+func (p *program) showServers(list []jetstream.ImportResult, dir string, dry bool) {
 	users, unknown := process.StoreUsers("/proc", dir)
 	for _, name := range users {
 		if dry {
@@ -124,7 +124,7 @@ func (p *program) showServers(list []takeover.Result, dir string, dry bool) {
 	if len(unknown) > 0 {
 		fmt.Fprintf(p.stdout, "midge has no permission to see which streams these use: %s\n", strings.Join(unknown, ", "))
 	}
-	if !dry && slices.ContainsFunc(list, func(r takeover.Result) bool { return r.Done && !r.Before }) {
+	if !dry && slices.ContainsFunc(list, func(r jetstream.ImportResult) bool { return r.Done && !r.Before }) {
 		fmt.Fprintln(p.stdout, "Make sure that the nats-server is stopped: midge cannot detect it in another container or on another machine.")
 	}
 }
@@ -144,7 +144,7 @@ func (p *program) importProgress() func(string) {
 }
 
 // showImport prints the result for each stream, and returns how many could not be imported.
-func (p *program) showImport(list []takeover.Result, dry bool) (left int) {
+func (p *program) showImport(list []jetstream.ImportResult, dry bool) (left int) {
 	w := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ACCOUNT\tSTREAM\tMESSAGES\tBYTES\tCONSUMERS\t")
 	for _, r := range list {
@@ -173,7 +173,7 @@ func (p *program) showImport(list []takeover.Result, dry bool) (left int) {
 	return left
 }
 
-func missingFrom(list []takeover.Result, configs map[string][]byte) (names []string) {
+func missingFrom(list []jetstream.ImportResult, configs map[string][]byte) (names []string) {
 	for name := range configs {
 		found := false
 		for _, r := range list {
@@ -269,7 +269,7 @@ func (p *program) checkOriginal(root string, ref natsstore.Ref, o file.Options) 
 		return err
 	}
 	fate := "midge store import takes them over"
-	if takeover.IsTaken(vfs.OS{}, filepath.ToSlash(filepath.Dir(root)), ref) {
+	if jetstream.IsMigrated(vfs.OS{}, filepath.ToSlash(filepath.Dir(root)), ref) {
 		fate = "midge has taken them over"
 	}
 	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, of a nats-server: %s\n", t.Messages, count(s.Blocks(), "block"), s.Bytes, fate)

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -154,7 +154,7 @@ func (x *trio) isWhole(name string) bool {
 // A stream with three copies goes on while its servers are killed, one after the other: what was
 // acknowledged is there, in order, once. [JC-43] [JC-44] [JC-80]
 func TestCopiesOutliveKills(t *testing.T) {
-	seed, _ := seedtest.Range(1)
+	seed, _ := testutil.Seeds(1)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	x := startTrio(t, "2m") // a killed server has written what it has acknowledged
 	stop := x.begin()

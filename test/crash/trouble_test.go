@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -84,7 +84,7 @@ var troubles = []trouble{
 // keeps what it has acknowledged; and a bucket with three copies is linearizable for clients on all servers.
 // [JC-43] [JC-44] [JC-80] [JC-81]
 func TestCopiesOutliveTrouble(t *testing.T) {
-	from, _ := seedtest.Range(1)
+	from, _ := testutil.Seeds(1)
 	for seed := from; seed < from+uint64(max(*kills/20, 1)); seed++ {
 		t.Run(fmt.Sprint("MIDGE_CRASH_SEED=", seed), func(t *testing.T) { makeTrouble(t, seed) })
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
 	"github.com/midge-nats/midge/test/harness"
@@ -335,7 +335,7 @@ func TestPagesWithoutNetwork(t *testing.T) {
 // A program's own log gets what SetLogger was told, whatever the options say.
 func TestOwnLog(t *testing.T) {
 	for _, wanted := range []bool{true, false} {
-		log := new(logtest.Log)
+		log := new(testutil.Log)
 		opts := test.DefaultTestOptions
 		opts.Port, opts.Debug, opts.Trace = -1, !wanted, !wanted
 		s := test.RunServerCallback(&opts, func(s *server.Server) { s.SetLogger(log, wanted, wanted) })

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -115,8 +115,8 @@ func InProcess(srv Server) (nats.Option, bool) {
 
 // newLogger returns a logger that writes each line to buf with its level in brackets, as the
 // binary does. Tests read buf, which unlike a logtest.Log never drops lines.
-func newLogger(buf *logBuffer) *logtest.Log {
-	return &logtest.Log{Also: func(line string) {
+func newLogger(buf *logBuffer) *testutil.Log {
+	return &testutil.Log{Also: func(line string) {
 		level, text, _ := strings.Cut(line, " ")
 		_, _ = fmt.Fprintf(buf, "[%s] %s\n", level, strings.TrimRight(text, "\n")) // a buffer takes everything
 	}}

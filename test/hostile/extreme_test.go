@@ -14,9 +14,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/seedtest"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -37,7 +37,7 @@ type extremes struct {
 // Every request of the API, the system account and the monitoring port is sent with each field at
 // its extremes. None may cause a panic, a hang, a large allocation or the end of a route.
 func TestExtremeRequests(t *testing.T) {
-	for seed, end := seedtest.Range(1); seed < end; seed++ {
+	for seed, end := testutil.Seeds(1); seed < end; seed++ {
 		for _, size := range []int{1, 3} {
 			t.Run(fmt.Sprintf("seed %d, %d servers", seed, size), func(t *testing.T) {
 				x := &extremes{t: t, rand: rand.New(rand.NewPCG(seed, 0)), servers: startStreamServers(t, size)}
@@ -168,7 +168,7 @@ func (x *extremes) sendAll(from *asker, subject string, bodies []any, then strin
 
 func (x *extremes) pullsAndAcks() {
 	const info = "$JS.API.CONSUMER.INFO.S.C"
-	pull := fieldsIn(x.t, "jetstream/consumer/pull.go")
+	pull := fieldsIn(x.t, "jetstream/internal/consumer/pull.go")
 	x.sendAll(x.app, "$JS.API.CONSUMER.MSG.NEXT.S.C", append(variants(x.rand, object{"batch": 1, "expires": time.Second}, pull), extremeNumbers...), info)
 	x.resetStream()
 	x.app.send("$JS.API.CONSUMER.MSG.NEXT.S.C", "5")
@@ -188,7 +188,7 @@ func (x *extremes) pullsAndAcks() {
 // publishHeaders publishes with each header that streams read, alone, in a batch and in a schedule.
 func (x *extremes) publishHeaders() {
 	values := slices.Concat(extremeNumbers, extremeTexts[1:4], []any{"S." + strings.Repeat("x", 60_000), "@every 2562047h", "@at 9999-12-31T23:59:59Z", "2562047h"})
-	for _, m := range inSource(x.t, `case "([A-Za-z-]+)":\s+return &h\.`, "jetstream/headers/*.go") {
+	for _, m := range inSource(x.t, `case "([A-Za-z-]+)":\s+return &h\.`, "jetstream/internal/headers/*.go") {
 		for _, value := range values {
 			for _, header := range []nats.Header{
 				{}, {"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"}},

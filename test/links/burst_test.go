@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -37,7 +37,7 @@ var wishes = map[string]string{
 // the same whether it reads a conversation at once or one message at a time.
 func TestBurstsOfLinksAreInvisible(t *testing.T) {
 	srv, all := surround(t)
-	from, to := seedtest.Range(4)
+	from, to := testutil.Seeds(4)
 	for seed := from; seed < to; seed++ {
 		for _, who := range []string{"a", "r", "l", "g"} {
 			said := conversation(rand.New(rand.NewPCG(seed, 0)), who)

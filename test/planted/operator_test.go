@@ -37,7 +37,7 @@ var faults = []fault{
 	},
 	{
 		what:  "a new stream waits for a server that is away",
-		edits: []edit{{"jetstream/quorum/change.go", "if absent {", "if absent { return }; if false {"}},
+		edits: []edit{{"jetstream/internal/raft/change.go", "if absent {", "if absent { return }; if false {"}},
 		seed:  32709, draws: `is away.*\n.*create stream.*R3`, says: `create S\d+ (fails|is refused)`,
 	},
 	{
@@ -47,12 +47,12 @@ var faults = []fault{
 	},
 	{
 		what:  "a renamed server does not take the place of its former name",
-		edits: []edit{{"jetstream/cluster/rename.go", "r.Disk == now.Disk && r.RenamedTo != server {", "false {"}},
+		edits: []edit{{"jetstream/internal/cluster/rename.go", "r.Disk == now.Disk && r.RenamedTo != server {", "false {"}},
 		seed:  4339, draws: `rename east`, says: `not settled`,
 	},
 	{
 		what:  "the usage of a removed server counts for ever",
-		edits: []edit{{"jetstream/peers/use.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"}},
+		edits: []edit{{"jetstream/internal/rpc/usage.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"}},
 		seed:  18901, draws: `is lost, removed(.|\n)*probe the limit`, says: `within the limit is stored`,
 	},
 	{

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -27,7 +27,7 @@ type node struct {
 
 	srv     *server.Server // nil when stopped
 	clients []*client
-	log     *logtest.Log
+	log     *testutil.Log
 }
 
 // hub is what a leafnode dials, with one account.
@@ -78,7 +78,7 @@ func newWorld(r *rand.Rand) *world {
 }
 
 func (w *world) add(name, cluster string) *node {
-	n := &node{name: name, ip: fmt.Sprintf("10.0.0.%d", len(w.nodes)+1), cluster: cluster, log: new(logtest.Log)}
+	n := &node{name: name, ip: fmt.Sprintf("10.0.0.%d", len(w.nodes)+1), cluster: cluster, log: new(testutil.Log)}
 	w.nodes = append(w.nodes, n)
 	return n
 }

@@ -11,13 +11,13 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // A full cache drops the oldest responses, and revocations last or never.
 func TestCacheIsBounded(t *testing.T) {
 	for _, preserve := range []bool{false, true} {
-		c := newCache(new(logtest.Log))
+		c := newCache(new(testutil.Log))
 		c.maxBytes = 100 * entryOverheadBytes
 		c.configure(cacheSettings{preserveRevoked: preserve})
 		cert := func(i int) *x509.Certificate { return &x509.Certificate{Raw: fmt.Append(nil, i)} }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/sampling"
 )
 
 // The exporter hears how a request fared: times that add up, who asked, who
@@ -21,7 +20,7 @@ func TestServiceLatency(t *testing.T) {
 		t.Helper()
 		b.system.Measured(&core.Measurement{
 			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, Exporter: exp, Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
-			Header: []sampling.Field{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
+			Header: []core.SampledHeader{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
 			Total: total, ServiceTime: service,
 		})
 		return b.next().object(t)

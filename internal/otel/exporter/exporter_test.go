@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/otel/otlp"
 
 	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
@@ -77,13 +77,13 @@ func readSpans(t *testing.T, body io.Reader) (list []*tracepb.Span) {
 }
 
 // start returns an exporter whose spans go to c.
-func start(t *testing.T, c *collector, given conf.OTLP, o Options) (*Exporter, *logtest.Log) {
+func start(t *testing.T, c *collector, given conf.OTLP, o Options) (*Exporter, *testutil.Log) {
 	t.Helper()
 	s, _, err := otlp.Resolve(&given, func(string) string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := new(logtest.Log)
+	log := new(testutil.Log)
 	o.Log, o.Transport = log, c
 	return New(s, o), log
 }

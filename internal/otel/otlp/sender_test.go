@@ -14,7 +14,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/logtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 
 	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	resourcepb "go.opentelemetry.io/proto/slim/otlp/resource/v1"
@@ -123,11 +123,11 @@ func settings(t *testing.T, given conf.OTLP) *Settings {
 type bench struct {
 	*Sender
 	*collector
-	log *logtest.Log
+	log *testutil.Log
 }
 
 func start(t *testing.T, given conf.OTLP, replies ...reply) *bench {
-	b := &bench{collector: &collector{t: t, start: time.Now(), replies: replies}, log: new(logtest.Log)}
+	b := &bench{collector: &collector{t: t, start: time.Now(), replies: replies}, log: new(testutil.Log)}
 	b.Sender = NewSender(settings(t, given), Options{Agent: "1.2", Log: b.log, Transport: b.collector})
 	return b
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 var space = Space{BoxWidth: 180, Width: 1000, Height: 800}
@@ -136,7 +136,7 @@ func TestPlaceLargeCluster(t *testing.T) {
 // Whatever leads where: nothing overlaps, and each link goes from its box to the other
 // without crossing one.
 func TestPlaceAnySystem(t *testing.T) {
-	from, to := seedtest.Range(500)
+	from, to := testutil.Seeds(500)
 	for seed := from; seed < to; seed++ {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		var boxes []Box

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/seedtest"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -241,7 +241,7 @@ func FuzzPage(f *testing.F) {
 
 // Whatever way a message takes, each hop is on the drawing, and each server once.
 func TestEveryHopIsOnTheDrawing(t *testing.T) {
-	from, to := seedtest.Range(50)
+	from, to := testutil.Seeds(50)
 	for seed := from; seed < to; seed++ {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		all, servers := []*trace.Message{message("S0", "", 0, came(trace.Client))}, map[string]bool{"S0": true}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/cryptotest"
 
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -151,7 +151,7 @@ func sweepAll(s *Store) (err error) {
 // Copies that do the leader's changes are equal to it, whatever it has taken back, and
 // however each keeps what it has. They come back from a crash with what they have done.
 func TestCopiesAgree(t *testing.T) {
-	from, to := seedtest.Range(60)
+	from, to := testutil.Seeds(60)
 	names := []string{"interval", "s2", "aes", "always", "chacha"}
 	backs, changes := 0, 0
 	for seed := from; seed < to; seed++ {

@@ -8,9 +8,8 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -75,7 +74,7 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock stream directory %s: %w", opt.Dir, err)
 	}
-	s := &Store{opt: opt, cache: cache.NewPages(0), files: cache.NewFiles(readOnly{opt.FS}, opt.Dir)}
+	s := &Store{opt: opt, cache: NewPages(0), files: NewFiles(readOnly{opt.FS}, opt.Dir)}
 	s.opt.FS = readOnly{opt.FS}
 	s.consumers = map[string]*consumer{}
 	r := &recoverer{s: s, report: &Recovery{}, files: map[uint64]*segment{}}
@@ -183,7 +182,7 @@ func (c *checker) problem(d Damage) *Damage {
 
 // index checks the pages of a segment's index.
 func (c *checker) index(g *segment) {
-	h := &cache.File{Name: format.IndexName(g.id)}
+	h := &File{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
 	defer c.s.files.Retire(h)
 	for n := 0; ; n++ {
@@ -203,7 +202,7 @@ func (c *checker) index(g *segment) {
 
 // checkpoint checks the checkpoint file.
 func (c *checker) checkpoint() {
-	h := &cache.File{Name: format.CheckpointName}
+	h := &File{Name: format.CheckpointName}
 	f, err := c.s.files.Acquire(h)
 	if errors.Is(err, vfs.ErrNotExist) {
 		return
@@ -255,7 +254,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}
 	}
-	if err := ownfile.Remove(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
+	if err := metafile.RemoveOwn(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
 		return nil, fmt.Errorf("repair: %w", err)
 	}
 	s, err := Open(opt)

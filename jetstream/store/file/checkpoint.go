@@ -9,10 +9,8 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/expiry"
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -128,7 +126,7 @@ func (s *Store) writeCheckpoint() error {
 	if err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	if err := ownfile.Replace(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
+	if err := metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
 		s.tight = s.tight || trash > 0 && vfs.NoRoom(err)
 		return fmt.Errorf("checkpoint: %w", full(err))
 	}
@@ -143,7 +141,7 @@ func (s *Store) writeCheckpoint() error {
 // readCheckpoint fills the state from the checkpoint and the segments that the
 // recovery has found. On an error the state is in pieces.
 func (s *Store) readCheckpoint(r *recoverer) error {
-	h := &cache.File{Name: format.CheckpointName}
+	h := &File{Name: format.CheckpointName}
 	f, err := s.files.Acquire(h)
 	if err != nil {
 		return err
@@ -221,7 +219,7 @@ func (s *Store) decodeRest(v *store.Varints) {
 		s.subjects.Restore(name, messages, first, last, stale)
 	}
 	for range v.Count(2) {
-		s.ttls = append(s.ttls, expiry.Entry{Expires: v.Int(), Seq: v.Uint()})
+		s.ttls = append(s.ttls, store.Expiry{Expires: v.Int(), Seq: v.Uint()})
 	}
 	for range v.Count(2) {
 		name, rest, ok := format.CutName(v.Rest)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/seqset"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -118,11 +117,11 @@ func (s *Store) finishBatchLocked(applied uint64) {
 	}
 	if s.batch.settled.Count > 0 {
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), s.batch.settled.List(math.MaxInt)))
-		s.batch.settled = seqset.Set{}
+		s.batch.settled = Set{}
 	}
 	if s.batch.lost.Count > 0 {
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindLost, 0), s.batch.lost.List(math.MaxInt)))
-		s.batch.lost = seqset.Set{}
+		s.batch.lost = Set{}
 	}
 	c := format.Commit{Start: uint32(s.batch.start), Applied: applied, Next: s.next, Floor: s.floor, Time: s.lastTime}
 	s.closeFrame(format.AppendCommit(s.openFrame(format.KindCommit, 0), &c))

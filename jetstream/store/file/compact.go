@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -194,7 +193,7 @@ func (s *Store) compact(run []compactee) error {
 	c.finish()
 	tmp := format.SegmentName(c.g.id) + format.TempSuffix
 	data := append(c.g.head.Encode(), c.buf...)
-	if err := ownfile.Create(s.opt.FS, s.path(tmp), data, true); err != nil {
+	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), data, true); err != nil {
 		return full(err)
 	}
 	return c.swap(run, tmp)
@@ -214,7 +213,7 @@ func (s *Store) newCompaction(run []compactee) (*compaction, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &segment{id: h.ID, base: h.Base, lastSeq: last.lastSeq, file: &cache.File{Name: format.SegmentName(h.ID)}, head: h, codec: codec}
+	g := &segment{id: h.ID, base: h.Base, lastSeq: last.lastSeq, file: &File{Name: format.SegmentName(h.ID)}, head: h, codec: codec}
 	s.mu.RLock()
 	older := len(s.segs) > 0 && s.segs[0] != first
 	s.mu.RUnlock()

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/cryptotest"
 
-	"github.com/midge-nats/midge/internal/seedtest"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/storetest"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -33,7 +33,7 @@ func crashOptions(seed uint64, fs vfs.FS) Options {
 // acknowledged operation is there, nothing else is, and nothing is damaged.
 // [J-60] [J-63] [J-65] [J-71] [J-72] [J-73]
 func TestCrashAnywhere(t *testing.T) {
-	from, to := seedtest.Range(300)
+	from, to := testutil.Seeds(300)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		if err := crashOnce(seed); err != nil {
@@ -137,7 +137,7 @@ func offOr(err error) error {
 // had not got there was not acknowledged: it leaves no trace, not even a gap in the
 // sequences. What the next process has found survives a loss of power. [J-60] [J-65]
 func TestKillAnywhere(t *testing.T) {
-	from, to := seedtest.Range(100)
+	from, to := testutil.Seeds(100)
 	torn := 0
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -294,7 +294,7 @@ func recovered(o Options, committed, pending *storetest.Model) (*storetest.Model
 // is not given to other messages, and after a mere kill nothing that was written
 // is gone. [J-62] [J-67]
 func TestCrashAtLowerLevels(t *testing.T) {
-	from, to := seedtest.Range(200)
+	from, to := testutil.Seeds(200)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		for _, level := range []SyncLevel{SyncInterval, SyncAsync} {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -36,7 +36,7 @@ func FuzzOpen(f *testing.F) {
 			t.Fatal(err)
 		}
 		for name, data := range map[string][]byte{format.SegmentName(1): seg, format.IndexName(1): idx, format.CheckpointName: cp} {
-			if err := ownfile.Create(disk, "x/"+name, data, true); err != nil {
+			if err := metafile.CreateFile(disk, "x/"+name, data, true); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // A message that is damaged in one copy of a stream still counts there: a copy that counted
@@ -179,9 +178,9 @@ func (c *compaction) finishHealingLocked() {
 func (r *recoverer) standIn(g *segment) {
 	s := r.s
 	r.damage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
-	g.file, g.kept, g.head.Stream = &cache.File{Name: format.SegmentName(g.id)}, true, s.stream
+	g.file, g.kept, g.head.Stream = &File{Name: format.SegmentName(g.id)}, true, s.stream
 	if n := len(s.segs); n > 0 {
 		g.head.Previous, g.head.PreviousEnd = s.segs[n-1].head.Last, s.segs[n-1].end
 	}
-	_ = ownfile.Create(s.opt.FS, s.path(g.file.Name), nil, false) // it may be there
+	_ = metafile.CreateFile(s.opt.FS, s.path(g.file.Name), nil, false) // it may be there
 }

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -20,16 +19,16 @@ var indexCount atomic.Uint64
 // immutable after construction.
 type index struct {
 	unique uint64 // identity in the page cache
-	file   *cache.File
-	files  *cache.Files
-	cache  *cache.Pages
+	file   *File
+	files  *Files
+	cache  *Pages
 	aead   cipher.AEAD
 	format.IndexHeader
 }
 
 // page reads one page's contents.
 func (x *index) page(n int) ([]byte, error) {
-	key := cache.PageKey{Index: x.unique, Page: uint32(n)}
+	key := PageKey{Index: x.unique, Page: uint32(n)}
 	if p := x.cache.Get(key); p != nil {
 		return p, nil
 	}
@@ -103,7 +102,7 @@ func (x *index) find(hash uint64) (first, count int, err error) {
 
 // openIndex opens the index of a segment if it is the right one.
 func (s *Store) openIndex(g *segment) (*index, error) {
-	h := &cache.File{Name: format.IndexName(g.id)}
+	h := &File{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
 	if _, err := s.files.ReadAt(h, b, 0); err != nil {
 		s.files.Retire(h)
@@ -201,5 +200,5 @@ func (s *Store) writeIndex(g *segment, w *indexBuilder, ents []format.Position) 
 	if err != nil {
 		return err
 	}
-	return ownfile.Replace(s.opt.FS, path.Join(s.opt.Dir, format.IndexName(g.id)), b, false)
+	return metafile.ReplaceFile(s.opt.FS, path.Join(s.opt.Dir, format.IndexName(g.id)), b, false)
 }

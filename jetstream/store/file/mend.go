@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -56,7 +56,7 @@ func (s *Store) mend(g *segment) error {
 	}
 	c.finish()
 	tmp := format.SegmentName(c.g.id) + format.TempSuffix
-	if err := ownfile.Create(s.opt.FS, s.path(tmp), append(c.g.head.Encode(), c.buf...), true); err != nil {
+	if err := metafile.CreateFile(s.opt.FS, s.path(tmp), append(c.g.head.Encode(), c.buf...), true); err != nil {
 		return err
 	}
 	return c.swap(run, tmp)
@@ -78,7 +78,7 @@ func (s *Store) keepCopy(g *segment) error {
 		return err
 	}
 	for n := 1; ; n++ {
-		err := ownfile.Create(s.opt.FS, s.path(lostName(g.id, n)), b, true)
+		err := metafile.CreateFile(s.opt.FS, s.path(lostName(g.id, n)), b, true)
 		if !errors.Is(err, vfs.ErrExist) {
 			return err
 		}

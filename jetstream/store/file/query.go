@@ -11,7 +11,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/expiry"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -302,17 +301,17 @@ func (s *Store) Expired(now int64, limit int, into []uint64) ([]uint64, int64) {
 		_, _, err := s.whereLocked(seq)
 		return err == nil || errors.Is(err, format.ErrIndex)
 	}, into[:0])
-	return expiry.Aged(now, s.limits.MaxAge, &s.ageFrom, s.nextReadableLocked, limit, into, next)
+	return store.Aged(now, s.limits.MaxAge, &s.ageFrom, s.nextReadableLocked, limit, into, next)
 }
 
 // nextReadableLocked returns the first message at or after a sequence that can be read.
-func (s *Store) nextReadableLocked(seq uint64) (expiry.Message, bool) {
+func (s *Store) nextReadableLocked(seq uint64) (store.AgedMessage, bool) {
 	for seq, ok := s.firstLiveLocked(max(seq, s.floor)); ok; seq, ok = s.firstLiveLocked(seq + 1) {
 		if f, err := s.inspectLocked(seq); !errors.Is(err, store.ErrLost) {
-			return expiry.Message{Seq: seq, Time: f.time, TTL: f.ttl}, err == nil
+			return store.AgedMessage{Seq: seq, Time: f.time, TTL: f.ttl}, err == nil
 		}
 	}
-	return expiry.Message{}, false
+	return store.AgedMessage{}, false
 }
 
 // Consumers implements store.Stream.

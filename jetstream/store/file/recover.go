@@ -10,10 +10,8 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
-	"github.com/midge-nats/midge/jetstream/store/seqset"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -76,10 +74,10 @@ type recoverer struct {
 	report   *Recovery
 	files    map[uint64]*segment // by number
 	order    []*segment
-	suspect  seqset.Set // damaged, unless it turns out to have been removed
-	hole     *Damage    // the damage whose sequences are not known yet
-	single   bool       // it is one message
-	rawFloor uint64     // floor of the last commit
+	suspect  Set     // damaged, unless it turns out to have been removed
+	hole     *Damage // the damage whose sequences are not known yet
+	single   bool    // it is one message
+	rawFloor uint64  // floor of the last commit
 	// rebuilt are the segments of the checkpoint whose index was built anew: when
 	// the log has been replayed, they are compared with what should be in them.
 	rebuilt  []*segment
@@ -191,7 +189,7 @@ func (r *recoverer) readHeaders() error {
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, format.TempSuffix) {
-			_ = ownfile.Remove(s.opt.FS, s.path(name)) // never in use
+			_ = metafile.RemoveOwn(s.opt.FS, s.path(name)) // never in use
 			continue
 		}
 		id, ok := format.ParseName(name, format.SegmentSuffix)
@@ -225,7 +223,7 @@ func (r *recoverer) readHeaders() error {
 // readHeader opens one segment; nil if it is not part of the log.
 func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	s := r.s
-	h := &cache.File{Name: name}
+	h := &File{Name: name}
 	b := make([]byte, format.DataStart)
 	n, err := s.files.ReadAt(h, b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/seqset"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -276,7 +275,7 @@ func (r *recoverer) replayLost(first, last uint64) {
 			s.loseLocked(g, seq, off)
 		}
 	}
-	s.batch.lost = seqset.Set{}
+	s.batch.lost = Set{}
 	s.lost.Add(first, last)
 }
 

@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -60,9 +59,9 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &segment{head: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &cache.File{Name: name}, codec: codec, end: format.DataStart}
+	g := &segment{head: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &File{Name: name}, codec: codec, end: format.DataStart}
 	tmp := s.path(name + format.TempSuffix)
-	if err := ownfile.Remove(s.opt.FS, tmp); err != nil {
+	if err := metafile.RemoveOwn(s.opt.FS, tmp); err != nil {
 		return nil, err
 	}
 	f, err := s.opt.FS.Create(tmp)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"sort"
 
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
@@ -19,7 +18,7 @@ type segment struct {
 	head  format.Header
 	id    uint64
 	base  uint64
-	file  *cache.File
+	file  *File
 	codec format.Codec
 
 	// end is where the log ends in it, staged frames included.

@@ -8,10 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/expiry"
-	"github.com/midge-nats/midge/jetstream/store/file/cache"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/seqset"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -20,8 +17,8 @@ type Store struct {
 	// Immutable after construction.
 	opt    Options
 	unlock func() error
-	files  *cache.Files
-	cache  *cache.Pages
+	files  *Files
+	cache  *Pages
 
 	lastSync atomic.Int64 // Unix nanoseconds
 	compress atomic.Bool  // see SetCompress
@@ -88,7 +85,7 @@ type state struct {
 	active   *segment   // nil until something is staged
 	tail     tail
 	subjects subjects.Table
-	ttls     expiry.Heap
+	ttls     store.ExpiryHeap
 	totals   store.Totals
 	next     uint64 // sequence of the next message
 	floor    uint64 // first live sequence, next without any
@@ -97,7 +94,7 @@ type state struct {
 
 	withHeaders uint64 // the sum over segs
 
-	lost      seqset.Set
+	lost      Set
 	lostBytes uint64
 	missed    map[string]uint64 // the newest message of a subject, where that is lost
 
@@ -136,8 +133,8 @@ type batch struct {
 	dirty   bool
 	removed []uint64
 	erase   []erasure
-	lost    seqset.Set // found unreadable since the last commit
-	settled seqset.Set // were lost, and nobody misses them any more
+	lost    Set // found unreadable since the last commit
+	settled Set // were lost, and nobody misses them any more
 }
 
 // erasure is a message to blank once its removal is durable.
@@ -164,8 +161,8 @@ func Open(opt Options) (*Store, error) {
 		return nil, fmt.Errorf("lock stream directory %s: %w", opt.Dir, err)
 	}
 	s := &Store{
-		opt: opt, unlock: unlock, cache: cache.NewPages(opt.CacheBytes),
-		files: cache.NewFiles(opt.FS, opt.Dir),
+		opt: opt, unlock: unlock, cache: NewPages(opt.CacheBytes),
+		files: NewFiles(opt.FS, opt.Dir),
 	}
 	s.compress.Store(opt.Compress)
 	s.state.consumers = map[string]*consumer{}

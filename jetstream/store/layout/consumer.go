@@ -7,7 +7,6 @@ import (
 	"path"
 
 	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -83,7 +82,7 @@ func readConsumer(fs vfs.FS, folder, name string) (meta ConsumerMeta, text []byt
 // ClearConsumers removes what is written down about consumers in a stream's folder.
 func ClearConsumers(fs vfs.FS, dir string) error {
 	for _, folder := range []string{ConsumersDir, PassingDir} {
-		if err := ownfile.Clear(fs, path.Join(dir, folder)); err != nil {
+		if err := metafile.ClearOwn(fs, path.Join(dir, folder)); err != nil {
 			return err
 		}
 	}

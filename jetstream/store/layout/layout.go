@@ -16,7 +16,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -161,7 +160,7 @@ func Look(fs vfs.FS, dir string) Content {
 	case err != nil: // a file, or not for us to read
 		return HoldsOthers
 	case Hollow(fs, dir, names):
-		if slices.ContainsFunc(names, func(n string) bool { return ownfile.Unfinished(fs, dir, n) }) {
+		if slices.ContainsFunc(names, func(n string) bool { return metafile.Unfinished(fs, dir, n) }) {
 			return HoldsRemains
 		}
 		return HoldsNothing
@@ -180,7 +179,7 @@ func Look(fs vfs.FS, dir string) Content {
 		return HoldsStream
 	case has(RestoringFile):
 		return HoldsRemains
-	case ownfile.Holds(fs, path.Join(dir, MsgsDir)):
+	case metafile.HoldsOwn(fs, path.Join(dir, MsgsDir)):
 		return HoldsStream
 	}
 	return HoldsOthers
@@ -191,7 +190,7 @@ func Look(fs vfs.FS, dir string) Content {
 // never complete.
 func Hollow(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
-		if ownfile.Unfinished(fs, dir, n) {
+		if metafile.Unfinished(fs, dir, n) {
 			continue
 		}
 		below, err := fs.List(path.Join(dir, n))
@@ -209,14 +208,14 @@ var ErrForeign = errors.New("holds files that are not midge's")
 // the folder. Files of others stay, and are an ErrForeign.
 func Clear(fs vfs.FS, dir string, marks ...string) error {
 	for _, sub := range []string{MsgsDir, ConsumersDir, PassingDir} {
-		if err := ownfile.Clear(fs, path.Join(dir, sub)); err != nil {
+		if err := metafile.ClearOwn(fs, path.Join(dir, sub)); err != nil {
 			return err
 		}
 	}
-	if err := ownfile.Clear(fs, dir, marks...); err != nil {
+	if err := metafile.ClearOwn(fs, dir, marks...); err != nil {
 		return err
 	}
-	if err := ownfile.Clear(fs, dir); err != nil {
+	if err := metafile.ClearOwn(fs, dir); err != nil {
 		return err
 	}
 	if _, err := fs.List(dir); err == nil {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/expiry"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -38,7 +37,7 @@ type Store struct {
 	lastTime  int64
 	applied   uint64
 	used      bool
-	ttls      expiry.Heap
+	ttls      store.ExpiryHeap
 	ageFrom   uint64
 	consumers map[string]*consumer
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/expiry"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -232,12 +231,12 @@ func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	due, next = s.ttls.Due(now, limit, func(seq uint64) bool { return s.at(seq) != nil }, into[:0])
-	return expiry.Aged(now, s.limits.MaxAge, &s.ageFrom, func(seq uint64) (expiry.Message, bool) {
+	return store.Aged(now, s.limits.MaxAge, &s.ageFrom, func(seq uint64) (store.AgedMessage, bool) {
 		if seq = s.firstLive(max(seq, s.floor)); seq >= s.next {
-			return expiry.Message{}, false
+			return store.AgedMessage{}, false
 		}
 		m := s.at(seq)
-		return expiry.Message{Seq: seq, Time: m.time, TTL: m.ttl}, true
+		return store.AgedMessage{Seq: seq, Time: m.time, TTL: m.ttl}, true
 	}, limit, due, next)
 }
 

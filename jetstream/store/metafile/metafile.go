@@ -15,7 +15,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/ownfile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -63,7 +62,7 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		if err == nil || errors.Is(err, vfs.ErrNotExist) {
 			return false
 		}
-		made, err := ownfile.Made(fs, dir, name+suffix)
+		made, err := IsOwn(fs, dir, name+suffix)
 		unknown = errors.Join(unknown, err)
 		return !made
 	}
@@ -78,7 +77,7 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	if curForeign && oldForeign {
 		return fmt.Errorf("metadata: %s is not midge's and in the way", path.Join(dir, name+suffix))
 	}
-	if err := ownfile.Replace(fs, path.Join(dir, name+suffix), format.EncodeMeta(generation, data), sync); err != nil {
+	if err := ReplaceFile(fs, path.Join(dir, name+suffix), format.EncodeMeta(generation, data), sync); err != nil {
 		if vfs.Short(err) {
 			err = fmt.Errorf("%w: %w", store.ErrFull, err)
 		}
@@ -203,7 +202,7 @@ func Remove(fs vfs.FS, dir, name string) error {
 		first, last = last, first
 	}
 	for _, file := range []string{first, last} {
-		if err := ownfile.Remove(fs, file); err != nil {
+		if err := RemoveOwn(fs, file); err != nil {
 			return fmt.Errorf("metadata: %w", err)
 		}
 	}

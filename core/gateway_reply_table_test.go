@@ -1,0 +1,60 @@
+package core
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A reply of another cluster has two hashes of six characters before the requester's own
+// subject, which is all that users see. [gateway.md 8.2]
+func TestMappedReplies(t *testing.T) {
+	for subject, plain := range map[string]string{
+		"_GR_.clustr.server.inbox.1": "inbox.1",
+		"_GR_.clustr.server.a":       "a",
+		"_GR_.clustr.server.":        "",
+		"_GR_.clustr.serverXinbox":   "",
+		"_GR_.clustrXserver.inbox":   "",
+		"_GR.clustr.server.inbox.1":  "",
+		"inbox.1":                    "",
+		"":                           "",
+	} {
+		s := []byte(subject)
+		if IsGatewayReply(s) != (plain != "") {
+			t.Errorf("%q is a mapped reply: %v", subject, IsGatewayReply(s))
+		}
+		if plain == "" {
+			plain = subject
+		} else if cluster, server, own := SplitGatewayReply(s); string(cluster) != "clustr" || string(server) != "server" || string(own) != plain {
+			t.Errorf("%q is split into %q, %q and %q", subject, cluster, server, own)
+		}
+		if got := PlainReply(s); string(got) != plain {
+			t.Errorf("users see %q of %q", got, subject)
+		}
+	}
+}
+
+// An answer finds the latest request of its subject for a while; then nothing is kept. [G-27]
+func TestRepliesAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r Replies
+		if r.Any() || r.Find([]byte("inbox")) != "" {
+			t.Error("there is a reply before any request")
+		}
+		for _, reply := range []string{"_GR_.clustr.first1.inbox", "_GR_.clustr.second.inbox"} {
+			if plain := r.Remember([]byte(reply)); string(plain) != "inbox" {
+				t.Errorf("the client is shown %q", plain)
+			}
+			if got := r.Find([]byte("inbox")); got != reply {
+				t.Errorf("the answer goes to %q, want %q", got, reply)
+			}
+		}
+		if !r.Any() || r.Find([]byte("other")) != "" {
+			t.Error("an answer to another subject is taken for one")
+		}
+		<-time.After(GatewayReplyLifetime + time.Millisecond)
+		if got := r.Find([]byte("inbox")); got != "" || r.Any() {
+			t.Errorf("the answer still goes to %q", got)
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package core
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// Waiting counts the measured requests of an account's users that have no answer yet, by
+// the subject that it is to go to: when a requester leaves, the service is notified at
+// once.
+type Waiting struct {
+	any     atomic.Bool // looked at whenever a subscription ends
+	mu      sync.Mutex  // guards the field below
+	replies map[string]int
+}
+
+// Any reports whether there is one.
+func (a *Waiting) Any() bool { return a.any.Load() }
+
+// Add counts a request that waits for an answer.
+func (a *Waiting) Add(reply []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.replies == nil {
+		a.replies = make(map[string]int)
+	}
+	a.replies[string(reply)]++
+	a.any.Store(true)
+}
+
+// Remove ends the count of a request.
+func (a *Waiting) Remove(reply []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.replies[string(reply)]--; a.replies[string(reply)] <= 0 {
+		delete(a.replies, string(reply))
+	}
+	a.any.Store(len(a.replies) > 0)
+}
+
+// Matches reports whether somebody who subscribed to a pattern waits for an answer.
+func (a *Waiting) Matches(pattern string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.replies[pattern] > 0 {
+		return true
+	}
+	if subject.HasWildcard(pattern) {
+		for reply := range a.replies {
+			if subject.Matches(reply, pattern) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,55 @@
+package core
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// How many requests of a client are timed at once is limited, and those that are
+// never answered make room.
+func TestTimesAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c Times
+		for i := range maxRequestTimes + 10 {
+			c.Begin(fmt.Appendf(nil, "_R_.%d.T", i))
+		}
+		if n := len(c.started); n != maxRequestTimes {
+			t.Errorf("%d are timed", n)
+		}
+		<-time.After(requestTimeLifetime + time.Second)
+		c.Begin([]byte("_R_.new.T"))
+		if n := len(c.started); n != 1 {
+			t.Errorf("%d are timed after a while", n)
+		}
+		if _, found := c.End([]byte("_R_.new.T")); !found {
+			t.Error("the latest request is not timed")
+		}
+		if _, found := c.End([]byte("_R_.new.T")); found {
+			t.Error("a second answer is timed")
+		}
+	})
+}
+
+// Whoever waits for several answers at one subject waits until the last has come, and a
+// subscription to a pattern may be theirs.
+func TestWaiting(t *testing.T) {
+	var w Waiting
+	w.Add([]byte("inbox.1"))
+	w.Add([]byte("inbox.1"))
+	for range 2 {
+		for pattern, want := range map[string]bool{"inbox.1": true, "inbox.*": true, ">": true, "inbox.2": false, "other.*": false} {
+			if got := w.Matches(pattern); got != want {
+				t.Errorf("%s: somebody waits: %v, want %v", pattern, got, want)
+			}
+		}
+		if !w.Any() {
+			t.Error("nobody waits")
+		}
+		w.Remove([]byte("inbox.1"))
+	}
+	if w.Any() || w.Matches("inbox.*") {
+		t.Error("somebody waits after the last answer")
+	}
+}

@@ -1,0 +1,103 @@
+// Package sampling reads the headers by which tracing systems say that a request is a
+// sample.
+package core
+
+import (
+	"bytes"
+	"strconv"
+	"strings"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// SampledHeader is one line of a header block.
+type SampledHeader struct{ Name, Value string }
+
+// samplingHeaders are the headers by which tracing systems say that a request is a
+// sample, in the order in which they are asked; group has the beginnings of what
+// is reported along. [ADR-3]
+var samplingHeaders = []struct {
+	name  string
+	says  func(value string) bool
+	group string
+}{
+	{"Uber-Trace-Id", sampledByJaeger, "Uber-Trace-Id"},
+	{"X-B3-Sampled", func(v string) bool { return v == "1" }, "X-B3-"},
+	{"B3", sampledByB3, "B3"},
+	{"Traceparent", func(v string) bool { return trace.SampledTraceparent([]byte(v)) }, "Trace"},
+}
+
+// MatchSampling returns the headers by which a request asks to be measured, nil
+// if it does not. Names are compared without regard to case: clients in many
+// languages write them.
+func MatchSampling(hdr []byte) []SampledHeader {
+	fields := headerFields(hdr)
+	for _, s := range samplingHeaders {
+		value, found := findHeader(fields, s.name)
+		if !found && s.name == "X-B3-Sampled" {
+			// Left undecided, a trace that has begun is a sample.
+			_, found = findHeader(fields, "X-B3-TraceId")
+			value = "1"
+		}
+		if !found || !s.says(value) {
+			continue
+		}
+		var shown []SampledHeader
+		for _, f := range fields {
+			if len(f.Name) >= len(s.group) && strings.EqualFold(f.Name[:len(s.group)], s.group) {
+				shown = append(shown, f)
+			}
+		}
+		return shown
+	}
+	return nil
+}
+
+// maxSamplingFields bounds how many lines of a header block are looked at.
+const maxSamplingFields = 64
+
+// headerFields copies the lines of a header block.
+func headerFields(hdr []byte) (list []SampledHeader) {
+	_, rest, _ := bytes.Cut(hdr, []byte("\r\n"))
+	for len(list) < maxSamplingFields {
+		line, behind, ended := bytes.Cut(rest, []byte("\r\n"))
+		if !ended || len(line) == 0 {
+			break
+		}
+		if name, value, ok := bytes.Cut(line, []byte(":")); ok {
+			list = append(list, SampledHeader{string(name), string(bytes.TrimSpace(value))})
+		}
+		rest = behind
+	}
+	return list
+}
+
+func findHeader(fields []SampledHeader, name string) (value string, found bool) {
+	for _, f := range fields {
+		if strings.EqualFold(f.Name, name) {
+			return f.Value, true
+		}
+	}
+	return "", false
+}
+
+// sampledByJaeger reads "trace:span:parent:flags", of whose flags, hexadecimal,
+// the lowest bit means sampled.
+func sampledByJaeger(v string) bool {
+	parts := strings.Split(v, ":")
+	if len(parts) != 4 {
+		return false
+	}
+	flags, err := strconv.ParseUint(parts[3], 16, 8)
+	return err == nil && flags&1 == 1
+}
+
+// sampledByB3 reads "trace-span-state-parent", of which only the first two have
+// to be there, or a state alone; the state 0 denies.
+func sampledByB3(v string) bool {
+	parts := strings.Split(v, "-")
+	if len(parts) < 3 {
+		return v != "0"
+	}
+	return parts[2] != "0"
+}

@@ -1,0 +1,76 @@
+// Package logtest records log lines for tests.
+package testutil
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// maxLines is the number of lines kept; older ones are dropped, since a fuzzer makes many.
+const maxLines = 10_000
+
+// Log keeps lines, each behind its level of three letters. The zero Log is ready.
+type Log struct {
+	Also func(line string) // called with each line, if set before the first
+
+	mu    sync.Mutex
+	lines []string
+}
+
+func (l *Log) add(level, format string, v ...any) {
+	line := level + " " + fmt.Sprintf(format, v...)
+	if l.Also != nil {
+		l.Also(line)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.lines) == maxLines {
+		l.lines = nil
+	}
+	l.lines = append(l.lines, line)
+}
+
+// Noticef and its like keep a line.
+func (l *Log) Noticef(format string, v ...any) { l.add("INF", format, v...) }
+
+// Warnf keeps a warning.
+func (l *Log) Warnf(format string, v ...any) { l.add("WRN", format, v...) }
+
+// Errorf keeps an error.
+func (l *Log) Errorf(format string, v ...any) { l.add("ERR", format, v...) }
+
+// Fatalf keeps what ends a server, and ends nothing.
+func (l *Log) Fatalf(format string, v ...any) { l.add("FTL", format, v...) }
+
+// Debugf keeps a detail.
+func (l *Log) Debugf(format string, v ...any) { l.add("DBG", format, v...) }
+
+// Tracef keeps a line of the protocol.
+func (l *Log) Tracef(format string, v ...any) { l.add("TRC", format, v...) }
+
+// Has reports whether some line contains a text.
+func (l *Log) Has(text string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.lines, func(s string) bool { return strings.Contains(s, text) })
+}
+
+// Lines returns a copy of what there is.
+func (l *Log) Lines() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.lines)
+}
+
+// String returns all lines.
+func (l *Log) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var b strings.Builder
+	for _, line := range l.lines {
+		b.WriteString(line + "\n")
+	}
+	return b.String()
+}

@@ -1,0 +1,65 @@
+// Package garbage gives memory back soon after a burst.
+package jetstream
+
+import (
+	"runtime/debug"
+	"runtime/metrics"
+)
+
+// Collector returns the memory of a burst to the operating system a few seconds after it. The runtime
+// collects when as much again was allocated, or after two minutes, and then releases pages slowly: so
+// long a quiet server would keep what a mirror has needed to catch up.
+type Collector struct {
+	samples   [4]metrics.Sample
+	allocated uint64 // bytes since the process began, at the last look
+	settled   uint64 // the least that the heap has held since the last release, in bytes
+	peak      uint64 // the most bytes allocated between two looks since the last burst was released
+	releases  int    // that are still due for the last burst
+}
+
+const (
+	// minGrowth is how much the heap must have grown, in bytes. A large heap must also have grown by a
+	// quarter, since collecting it takes longer.
+	minGrowth = 32 << 20
+	// A burst is over when quietBytes at most are allocated between two looks, or 1/quietShare of its
+	// peak: a server has other work too. A steady load never counts as over.
+	quietBytes = 2 << 20
+	quietShare = 4
+	// releasesPerBurst is more than one because pools, caches and streams each drop their buffers only
+	// after they have been idle for a round.
+	releasesPerBurst = 4
+)
+
+// Collect is called every second or so.
+func (g *Collector) Collect() {
+	if g.isDue(g.readHeap()) {
+		debug.FreeOSMemory()
+		_, g.settled = g.readHeap()
+	}
+}
+
+// readHeap returns how many bytes were ever allocated, and how many the heap holds now.
+func (g *Collector) readHeap() (allocated, held uint64) {
+	s := &g.samples
+	s[0].Name, s[1].Name = "/gc/heap/allocs:bytes", "/memory/classes/heap/objects:bytes"
+	s[2].Name, s[3].Name = "/memory/classes/heap/unused:bytes", "/memory/classes/heap/free:bytes"
+	metrics.Read(s[:])
+	return s[0].Value.Uint64(), s[1].Value.Uint64() + s[2].Value.Uint64() + s[3].Value.Uint64()
+}
+
+// isDue records one look at the heap, and reports whether to release memory now.
+func (g *Collector) isDue(allocated, held uint64) bool {
+	fresh := allocated - g.allocated
+	g.peak = max(g.peak, fresh)
+	g.allocated, g.settled = allocated, min(g.settled, held)
+	if held > g.settled+max(minGrowth, g.settled/4) {
+		g.releases = releasesPerBurst
+	}
+	if fresh > max(quietBytes, g.peak/quietShare) || g.releases == 0 {
+		return false
+	}
+	if g.releases--; g.releases == 0 {
+		g.peak = 0
+	}
+	return true
+}

@@ -1,0 +1,37 @@
+package jetstream
+
+import "testing"
+
+func TestReleasesOnlyAfterABurst(t *testing.T) {
+	const mb = 1 << 20
+	var g Collector
+	var allocated uint64
+	// releases looks ten times. Each release leaves live bytes.
+	releases := func(perLook, held, live uint64) (n int) {
+		for range 10 {
+			if allocated += perLook; g.isDue(allocated, held) {
+				n, held, g.settled = n+1, live, live
+			}
+		}
+		return n
+	}
+	for _, c := range []struct {
+		what                string
+		perLook, held, live uint64
+		want                int
+	}{
+		{"a small idle process", 0, 10 * mb, 10 * mb, 0},
+		{"during a burst", 50 * mb, 200 * mb, 0, 0},
+		{"after it", mb, 200 * mb, 20 * mb, releasesPerBurst},
+		{"idle again", mb, 30 * mb, 20 * mb, 0},
+		{"another burst", 50 * mb, 200 * mb, 0, 0},
+		{"other work after it", 10 * mb, 200 * mb, 20 * mb, releasesPerBurst},
+		{"a steady load", 10 * mb, 200 * mb, 20 * mb, 0},
+		{"a heap that stays large", 0, 1000 * mb, 1000 * mb, releasesPerBurst},
+		{"a little more of it", 0, 1100 * mb, 1000 * mb, 0},
+	} {
+		if got := releases(c.perLook, c.held, c.live); got != c.want {
+			t.Errorf("%s: %d releases, want %d", c.what, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,179 @@
+package catchup
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+// Question asks another copy for a message that is damaged here, or whether it differs from its leader's.
+type Question struct {
+	Group  string `json:"group"` // of the copies
+	Seq    uint64 `json:"seq"`
+	Offset int    `json:"offset,omitempty"` // where in the answer the next piece begins
+
+	// Compared asks instead what the copy had when it was compared with its leader's at this index.
+	Compared uint64 `json:"compared,omitempty"`
+	// Wrong informs the copy that led at the comparison that it differs from the majority.
+	Wrong bool `json:"wrong,omitempty"`
+
+	// These are about a change of leader instead (leader.go). Earlier versions ignore them, and answer
+	// that they have no message 0.
+	Relay *Relay `json:"relay,omitempty"`
+	Pulls *Pulls `json:"pulls,omitempty"`
+}
+
+// Answer is what the other copy has: the message and some that follow it. It is empty if that copy
+// may have the message but cannot read it now.
+type Answer struct {
+	Size    int    `json:"size,omitempty"` // of all pieces
+	Piece   []byte `json:"piece,omitempty"`
+	Removed bool   `json:"removed,omitempty"`
+	Lost    bool   `json:"lost,omitempty"` // it is damaged there too
+
+	Compared bool    `json:"compared,omitempty"` // the copy has done that comparison
+	Differs  *Totals `json:"differs,omitempty"`  // what it had, nil for the same as its leader
+
+	Accepted bool     `json:"accepted,omitempty"` // the copy takes part in that Relay
+	Replies  [][]byte `json:"replies,omitempty"`  // of the Pulls that it was told of
+}
+
+const (
+	// answerBytes bounds one piece of an answer.
+	answerBytes = 512 << 10
+	// followBytes is the size up to which an answer is filled with the following messages, since whole
+	// segments may be damaged.
+	followBytes = 64 << 10
+)
+
+// AnswerQuestion answers a question about a copy that is here.
+func AnswerQuestion(from *file.Store, q *Question) *Answer {
+	var r store.Record
+	switch err := from.LoadAgreed(q.Seq, &r); {
+	case errors.Is(err, store.ErrDeleted):
+		return &Answer{Removed: true}
+	case errors.Is(err, store.ErrLost):
+		return &Answer{Lost: true}
+	case err != nil:
+		return &Answer{}
+	}
+	b := appendMessage(nil, &r)
+	for seq := q.Seq + 1; len(b) < followBytes && from.LoadAgreed(seq, &r) == nil; seq++ {
+		more := appendMessage(b, &r)
+		if len(more) > answerBytes {
+			break
+		}
+		b = more
+	}
+	if q.Offset < 0 || q.Offset >= len(b) {
+		return &Answer{}
+	}
+	return &Answer{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+answerBytes)]}
+}
+
+// Fetcher reads messages that are damaged here from other copies. Any goroutine may use it.
+type Fetcher struct {
+	Group string
+	// Servers returns the other servers that have a copy.
+	Servers func() ([]string, error)
+	// Ask asks the copy on one of them.
+	Ask func(server string, q *Question, a *Answer) error
+
+	mu   sync.Mutex
+	more []byte // the messages that followed the last one fetched; messages never change
+}
+
+// Fetch reads a message. The error is store.ErrDeleted if it was removed, store.ErrLost if it is
+// damaged in all copies, and store.ErrAway if one that does not answer may have it.
+func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.findAnswer(seq, into) {
+		return nil
+	}
+	servers, err := f.Servers()
+	if err != nil {
+		return store.ErrAway
+	}
+	lost := 0
+	for _, server := range servers {
+		switch err := f.askFor(server, seq); {
+		case errors.Is(err, store.ErrDeleted):
+			return err
+		case errors.Is(err, store.ErrLost):
+			lost++
+		case err == nil && f.findAnswer(seq, into):
+			return nil
+		}
+	}
+	if lost == len(servers) {
+		return store.ErrLost
+	}
+	return store.ErrAway
+}
+
+// askFor gets the whole answer of one server.
+func (f *Fetcher) askFor(server string, seq uint64) error {
+	f.more = nil
+	for {
+		var a Answer
+		if err := f.Ask(server, &Question{Group: f.Group, Seq: seq, Offset: len(f.more)}, &a); err != nil {
+			return err
+		}
+		switch {
+		case a.Removed:
+			return store.ErrDeleted
+		case a.Lost:
+			return store.ErrLost
+		case len(a.Piece) == 0 || a.Size > maxAnswerBytes || len(f.more)+len(a.Piece) > a.Size:
+			return errAnswer
+		}
+		if f.more = append(f.more, a.Piece...); len(f.more) == a.Size {
+			return nil
+		}
+	}
+}
+
+// findAnswer looks for a message in what has already been received.
+func (f *Fetcher) findAnswer(seq uint64, into *store.Record) bool {
+	for len(f.more) > 0 {
+		v := store.Varints{Rest: f.more}
+		b := v.Bytes(v.Count(1))
+		if f.more = v.Rest; !readMessage(b, into) || into.Seq > seq {
+			f.more = nil
+		} else if into.Seq == seq {
+			return true
+		}
+	}
+	return false
+}
+
+// appendMessage appends a message as
+//
+//	length | sequence | time± | TTL± | subject: length, bytes | header: length, bytes | payload
+func appendMessage(to []byte, r *store.Record) []byte {
+	u, v := binary.AppendUvarint, binary.AppendVarint
+	head := v(v(u(nil, r.Seq), r.Time), int64(r.TTL))
+	head = append(u(head, uint64(len(r.Subject))), r.Subject...)
+	head = append(u(head, uint64(len(r.Header))), r.Header...)
+	return append(append(u(to, uint64(len(head)+len(r.Payload))), head...), r.Payload...)
+}
+
+// readMessage decodes what appendMessage wrote, without the length, and reports whether it is valid.
+func readMessage(b []byte, into *store.Record) bool {
+	v := store.Varints{Rest: b}
+	seq, at, ttl := v.Uint(), v.Int(), v.Int()
+	subject := v.Bytes(v.Count(1))
+	header := v.Bytes(v.Count(1))
+	if v.Bad || len(subject) == 0 || len(subject) > math.MaxUint16 || len(subject)+len(header)+len(v.Rest) > store.MaxRecordBytes {
+		return false
+	}
+	into.SetBody(subject, header, v.Rest)
+	into.Seq, into.Time, into.TTL, into.Rollup, into.Err = seq, at, time.Duration(ttl), store.RollupNone, nil
+	return true
+}

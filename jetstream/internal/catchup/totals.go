@@ -1,0 +1,47 @@
+package catchup
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// Totals are figures that are equal on all copies of a stream that have applied the same entries.
+type Totals struct {
+	Messages uint64 `json:"messages"`
+	Bytes    uint64 `json:"bytes"`
+	First    uint64 `json:"first"`
+	Last     uint64 `json:"last"`
+	Subjects uint64 `json:"subjects"`
+	// Consumers is a checksum of the consumers' positions.
+	Consumers uint64 `json:"consumers"`
+}
+
+// TotalsOf returns the totals of a copy, and whether they can be compared. They cannot while the
+// copy has damaged messages that other copies have yet to replace.
+func TotalsOf(s store.Stream) (t Totals, ok bool) {
+	st := s.State()
+	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, First: st.FirstSeq, Last: st.LastSeq, Subjects: uint64(st.Subjects)}
+	names := s.Consumers()
+	slices.Sort(names)
+	sum := crc32.NewIEEE()
+	for _, name := range names {
+		c, err := s.Consumer(name)
+		if err != nil {
+			return t, false
+		}
+		at, u := c.State(), binary.BigEndian.AppendUint64
+		b := u(u(u(u(u([]byte(name), at.Delivered.Consumer), at.Delivered.Stream), at.AckFloor.Consumer), at.AckFloor.Stream), uint64(at.NumPending()))
+		_, _ = sum.Write(b) // never fails
+	}
+	t.Consumers = uint64(sum.Sum32())
+	return t, st.Lost.Count == 0
+}
+
+// String formats the totals for the log.
+func (t Totals) String() string {
+	return fmt.Sprintf("%d messages from %d to %d, %d bytes, %d subjects, consumers %08x", t.Messages, t.First, t.Last, t.Bytes, t.Subjects, t.Consumers)
+}

@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+)
+
+// Every server with JetStream that is present becomes a voter of the meta group, unless an operator has
+// removed it. A removed server that still runs follows the group without a vote: it has to learn which
+// replicas to give up, and it serves the streams that only it has. [JC-37]
+
+// Memberships are the meta group's records of servers, by name. They are immutable.
+type Memberships map[string]meta.Membership
+
+// CurrentName returns the name that a server has now.
+func (ms Memberships) CurrentName(server string) string { return cmp.Or(ms[server].RenamedTo, server) }
+
+// CurrentNames returns the names that servers have now, in their order and each once.
+func (ms Memberships) CurrentNames(servers []string) (names []string) {
+	for _, server := range servers {
+		if name := ms.CurrentName(server); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Errors of Remove and Admit.
+var (
+	ErrNotMember  = errors.New("the server is not a member of the meta group")
+	ErrNoMajority = errors.New("the remaining servers that are online would be no majority of the meta group")
+)
+
+// noteCommitted handles a committed entry of the meta group.
+func (s *Site) noteCommitted(k meta.Key, st *meta.Stream) {
+	if st.Membership == nil {
+		s.opt.Agreed(k, st)
+		return
+	}
+	next := make(Memberships, len(s.memberships)+1)
+	maps.Copy(next, s.memberships)
+	next[st.Membership.Server] = *st.Membership
+	s.memberships, s.stale = next, true
+}
+
+// Remove records that a server is removed. This server must lead the meta group. The server loses its
+// vote soon after, and stays removed until Admit is called or it has a new disk, under whatever name.
+func (s *Site) Remove(server string) error {
+	return s.Change(func(l *meta.List) error {
+		record, known := s.memberships[server]
+		voters, online := 0, 0
+		for _, m := range s.group.Members() {
+			if m.Server == server {
+				record.Disk, known = m.Disk, true
+			} else if m.Role&raft.Voter != 0 && !s.memberships[m.Server].Removed {
+				voters++
+				if disk, ok := s.driver.host.DiskOf(m.Server); ok && disk == m.Disk {
+					online++
+				}
+			}
+		}
+		if !known || record.Removed {
+			return ErrNotMember
+		}
+		if online < majority(voters) {
+			return ErrNoMajority
+		}
+		if disk, ok := s.driver.host.DiskOf(server); ok {
+			record.Disk = disk
+		}
+		return l.PutMembership(meta.Membership{Server: server, Disk: record.Disk, Removed: true, Place: record.Place})
+	})
+}
+
+// Admit takes back the removal of a server. This server must lead the meta group.
+func (s *Site) Admit(server string) error {
+	return s.Change(func(l *meta.List) error {
+		record, known := s.memberships[s.memberships.CurrentName(server)]
+		if !known {
+			return ErrNotMember
+		}
+		record.Removed = false
+		return l.PutMembership(record)
+	})
+}
+
+// manageMembers tells the meta group which members it should have, if this server leads it.
+func (s *Site) manageMembers() {
+	if s.group == nil {
+		return
+	}
+	var voters, observers []string
+	if s.group.Leads() { // else nothing, which would be outdated by the time it leads
+		present := s.describePresent()
+		voters, observers = s.memberships.chooseMembers(s.group.Members(), present)
+		s.recordMembers(present)
+	}
+	s.group.Want(voters)
+	s.group.WantObservers(observers)
+}
+
+// describePresent returns the servers that may belong to this meta group, this one too. Disk is 0 where
+// it is not known yet.
+func (s *Site) describePresent() Memberships {
+	present := make(Memberships)
+	for _, o := range append(s.others.present(time.Now()), &s.self) {
+		if o.List != "" && o.List != s.self.List {
+			continue
+		}
+		m := meta.Membership{Server: o.Server, Place: encodePlace(s.memberships[o.Server].Place, o.Place)}
+		if disk, ok := s.driver.host.DiskOf(o.Server); ok {
+			m.Disk = disk
+		}
+		present[o.Server] = m
+	}
+	return present
+}
+
+// chooseMembers returns the servers that should vote in the meta group, and those that only follow it.
+func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) (voters, observers []string) {
+	var servers []string
+	removals := slices.ContainsFunc(slices.Collect(maps.Values(ms)), func(r meta.Membership) bool { return r.Removed })
+	for server, m := range present {
+		if m.Disk != 0 || !removals { // else it may be a removed server under a new name
+			servers = append(servers, server)
+		}
+	}
+	for _, m := range members {
+		servers = append(servers, m.Server)
+	}
+	slices.Sort(servers)
+	for _, server := range slices.Compact(servers) {
+		if ms[server].Removed || ms.findDisk(present[server].Disk).Removed {
+			observers = append(observers, server)
+		} else {
+			voters = append(voters, server)
+		}
+	}
+	return voters, observers
+}
+
+// recordMembers proposes the records that the present servers need. It does not wait for the result:
+// what is not committed comes up again.
+func (s *Site) recordMembers(present Memberships) {
+	if !s.self.Usable || len(s.waiting) > 0 { // a pending change may be to the same record
+		return
+	}
+	records := s.memberships.findChanges(present)
+	if len(records) == 0 {
+		return
+	}
+	s.waiting = append(s.waiting, change{result: make(chan error, 1), do: func(l *meta.List) error {
+		for _, r := range records {
+			if r.RenamedTo != "" {
+				s.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)
+			}
+			if err := l.PutMembership(r); err != nil {
+				s.opt.Log.Warnf("JetStream cluster: %v", err) // the others are staged, and have to be proposed
+			}
+		}
+		return nil
+	}})
+	s.proposeWaiting()
+}
+
+// listMembers returns the members of the meta group, without removed servers that only follow it.
+func (s *Site) listMembers() []raft.Member {
+	return slices.DeleteFunc(s.group.Members(), func(m raft.Member) bool {
+		return m.Role == raft.Learner && s.memberships[m.Server].Removed
+	})
+}
+
+// listAdmitted returns the other servers that are present and have not been removed.
+func (s *Site) listAdmitted() []*Member {
+	return slices.DeleteFunc(s.others.present(time.Now()), func(o *Member) bool { return s.memberships[o.Server].Removed })
+}
+
+// isRemoved reports whether this server was removed, rather than a predecessor of the same name.
+func (s *Site) isRemoved() bool {
+	disk, _ := s.driver.host.DiskOf(s.opt.Server)
+	return s.memberships.findDisk(disk).Removed
+}
+
+// excludeRemoved marks a removed server as one that gets no new replicas.
+func (ms Memberships) excludeRemoved(m Member) Member {
+	if ms[m.Server].Removed {
+		m.Place.Tags = append(slices.Clip(m.Place.Tags), meta.NoNewReplicas)
+	}
+	return m
+}
+
+// RemovedText tells the operator of a removed server what to do.
+func RemovedText(server string) string {
+	text, _ := json.Marshal(server) // a string always has a JSON form
+	return fmt.Sprintf(`this server was removed from the cluster: stop it, or admit it again with a request of the system account to $JS.API.SERVER.ADMIT with {"peer":%s}`, text)
+}
+
+// ExpectedServers returns how many servers with JetStream the system should have, by the configuration
+// or the members of the meta group.
+func (s *State) ExpectedServers() int {
+	n := len(s.Members)
+	for i := range s.Present {
+		n = max(n, s.Present[i].Size)
+	}
+	return n
+}

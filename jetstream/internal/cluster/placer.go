@@ -1,0 +1,298 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+)
+
+// Placer chooses the servers for new streams. It remembers streams that are being created and are
+// not in the list yet. Any goroutine may use it.
+type Placer struct {
+	mu     sync.Mutex // guards the fields below
+	placed map[meta.Key]placement
+	known  map[string]Place // by server, as last announced
+
+	saved map[string]Place // owned by the caller of Remember
+}
+
+// placement is where a stream is being created.
+type placement struct {
+	servers []string // the first one creates it
+	needs   needs
+	until   time.Time
+}
+
+// needs is the part of a stream's configuration that decides where it may be.
+type needs struct {
+	replicas int
+	storage  api.Storage
+	bytes    int64
+	place    string
+}
+
+func needsOf(c *api.StreamConfig) needs {
+	return needs{max(c.Replicas, 1), c.Storage, c.MaxBytes, fmt.Sprintf("%q", c.Placement)}
+}
+
+// placementAge is how long the creation of a stream may take.
+const placementAge = 3 * time.Second
+
+// Choose returns the servers for a new stream, the creating server first. A stream that is already
+// being created keeps its servers, unless the creating one has left or the request needs others: the
+// client may have asked twice. near is the client's cluster.
+func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string) ([]string, *api.Error) {
+	now := time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if x, ok := p.placed[k]; ok && now.Before(x.until) && x.needs == needsOf(c) && st.isOnline(x.servers[0]) {
+		return x.servers, nil
+	}
+	for old, x := range p.placed {
+		if !now.Before(x.until) {
+			delete(p.placed, old)
+		}
+	}
+	chosen, err := meta.Place(append(p.candidatesLocked(st), p.listAbsentLocked(st)...), &meta.Request{Config: c, Cluster: near})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(chosen, func(a, b string) int { return cmp.Compare(p.countLedLocked(st, a), p.countLedLocked(st, b)) })
+	first := max(slices.IndexFunc(chosen, st.isOnline), 0)
+	chosen[0], chosen[first] = chosen[first], chosen[0]
+	if p.placed == nil {
+		p.placed = make(map[meta.Key]placement)
+	}
+	p.placed[k] = placement{chosen, needsOf(c), now.Add(placementAge)}
+	return chosen, nil
+}
+
+// Forget drops the servers chosen for a stream that was deleted: the next of its name is placed anew.
+func (p *Placer) Forget(k meta.Key) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.placed, k)
+}
+
+// Candidates returns the servers that may have copies.
+func (p *Placer) Candidates(st *State) []meta.Server {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.candidatesLocked(st)
+}
+
+func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
+	for _, m := range st.Present {
+		s := m.Place.toServer(m.Server)
+		for _, x := range p.placed {
+			if slices.Contains(x.servers, m.Server) {
+				s.Streams++
+			}
+		}
+		list = append(list, s)
+	}
+	return list
+}
+
+// listAbsentLocked returns the members of the list that are away.
+func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
+	p.rememberLocked(st)
+	for server, place := range p.known {
+		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
+			s := place.toServer(server)
+			s.Gone = true
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// toServer returns a server as meta.Place sees it.
+func (p *Place) toServer(server string) meta.Server {
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining, Full: p.Full, DiskFull: p.DiskFull}
+}
+
+// countLedLocked returns how many replicated streams a server leads, or is about to lead.
+func (p *Placer) countLedLocked(st *State, server string) (n int) {
+	for _, x := range p.placed {
+		if x.servers[0] == server {
+			n++
+		}
+	}
+	for _, m := range st.Present {
+		if m.Server == server {
+			n += m.Place.Led
+		}
+	}
+	return n
+}
+
+// IsPresent reports whether a server is there.
+func (s *State) IsPresent(server string) bool { return s.findPresent(server) != nil }
+
+// isOnline reports whether a server is there and not about to leave. [JC-12]
+func (s *State) isOnline(server string) bool {
+	m := s.findPresent(server)
+	return m != nil && !m.Place.Draining
+}
+
+// findPresent returns a server that is present, nil for any other.
+func (s *State) findPresent(server string) *Member {
+	for i := range s.Present {
+		if s.Present[i].Server == server {
+			return &s.Present[i]
+		}
+	}
+	return nil
+}
+
+// allCurrent reports whether all present servers understand what this server's groups send.
+func (s *State) allCurrent() bool {
+	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(m Member) bool { return m.Level < level })
+}
+
+// CanCompare reports whether all present servers support comparing copies.
+func (s *State) CanCompare() bool {
+	return !slices.ContainsFunc(s.Present, func(m Member) bool { return !m.Compares })
+}
+
+// CheckPreferred returns an error if the preferred server cannot take over as leader from this one.
+// "" means no preference. [JC-41]
+func (s *State) CheckPreferred(own, server string) *api.Error {
+	switch {
+	case server == "":
+		return nil
+	case server == own:
+		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q is already leader", server))
+	case !s.IsPresent(server):
+		return api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q not known", server))
+	}
+	return nil
+}
+
+// AnswersFor reports whether this server answers for a stream without a leader. The first present
+// server with a copy does, or the leader of the list if there is none.
+func (s *State) AnswersFor(own string, members []string) bool {
+	for _, m := range s.Present { // sorted, except that this server is last
+		if m.Server < own && slices.Contains(members, m.Server) {
+			return false
+		}
+	}
+	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
+}
+
+// StepDown hands the leadership of the list to a server that the request allows.
+func (s *Site) StepDown(q *api.StepDownRequest) *api.Error {
+	st, own, preferred := s.State(), s.opt.Server, q.Placement.Preferred
+	if err := st.CheckPreferred(own, preferred); err != nil {
+		return err
+	}
+	for _, m := range st.Present {
+		if m.Server == own || m.Place.Draining || preferred != "" && m.Server != preferred {
+			continue
+		}
+		if meta.Suits(m.Place.Cluster, m.Place.Tags, &q.Placement.Placement) && s.HandOver(m.Server) == nil {
+			return nil
+		}
+	}
+	return api.ErrClusterNoPeers.With("no replacement peer connected")
+}
+
+// Successor returns the server that should lead a stream next: the one with the least lag among
+// those that the request allows, "" if there is none.
+func (s *State) Successor(copies []raft.Copy, q *api.StepDownRequest) (best string) {
+	wish, lag := &q.Placement, uint64(0)
+	for _, c := range copies {
+		i := slices.IndexFunc(s.Present, func(x Member) bool { return x.Server == c.Server })
+		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.Learns() || wish.Preferred != "" && wish.Preferred != c.Server || !meta.Suits(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &wish.Placement) {
+			continue
+		}
+		if best == "" || c.Lag < lag {
+			best, lag = c.Server, c.Lag
+		}
+	}
+	return best
+}
+
+// PlaceWithout returns the servers for a stream after some have left it. They are in the stream's
+// current cluster; if no other server there can take it, the stream stays where it is. [JC-35] [JC-36]
+func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server string) bool) ([]string, *api.Error) {
+	cluster := p.ClusterOf(st, l.Members)
+	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
+	stay := slices.DeleteFunc(slices.Clone(l.Members), leaves)
+	chosen, err := meta.Place(servers, &meta.Request{Config: l.Settings, Has: stay})
+	if err != nil {
+		return nil, api.ErrPeerRemap
+	}
+	return chosen, nil
+}
+
+// PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks
+// keeps its leader's copy. Otherwise servers that are away are chosen if there are too few others, as
+// for a new stream. [JC-33] [JC-38]
+func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig, leader string) ([]string, *api.Error) {
+	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: l.Members}
+	servers := p.Candidates(st)
+	if next.Replicas < l.Settings.Replicas {
+		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(l.Members, x.Name) })
+		r.Keeps = leader
+		return meta.Place(servers, r)
+	}
+	chosen, refused := meta.Place(servers, r)
+	if refused == nil {
+		return chosen, nil
+	}
+	p.mu.Lock()
+	servers = append(servers, p.listAbsentLocked(st)...)
+	p.mu.Unlock()
+	chosen, err := meta.Place(servers, r)
+	if err != nil {
+		return nil, err
+	}
+	if away := len(slices.DeleteFunc(slices.Clone(chosen), st.IsPresent)); 2*away >= len(chosen) {
+		return nil, refused // with the members that are away, there would be no majority
+	}
+	return chosen, nil
+}
+
+// PlaceMoved returns the servers for a stream that the system account moves off a server. They are
+// in another cluster if the stream's own has too few. [JC-39]
+func (p *Placer) PlaceMoved(st *State, l *meta.Listing, q *api.MoveRequest) ([]string, *api.Error) {
+	switch {
+	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
+		return nil, api.ErrClusterServerNotMember
+	case !slices.Contains(l.Members, q.Server):
+		return nil, api.ErrClusterPeerNotMember
+	}
+	stay := slices.DeleteFunc(slices.Clone(l.Members), func(server string) bool { return server == q.Server })
+	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
+		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.Suits("", x.Tags, &api.Placement{Tags: q.Tags})
+	})
+	return meta.Place(servers, &meta.Request{Config: l.Settings, Cluster: p.ClusterOf(st, l.Members), Has: stay})
+}
+
+// ClusterOf returns the cluster of the servers that have a stream, "" if none of them was heard.
+func (p *Placer) ClusterOf(st *State, servers []string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rememberLocked(st)
+	for _, server := range servers {
+		if place, ok := p.known[server]; ok {
+			return place.Cluster
+		}
+	}
+	return ""
+}
+
+// MatchServer returns a function that reports whether the request names a server.
+func MatchServer(q *api.PeerRequest) func(server string) bool {
+	return func(server string) bool {
+		return server == q.Peer || PeerID(server) == q.Peer || q.ID != "" && PeerID(server) == q.ID
+	}
+}

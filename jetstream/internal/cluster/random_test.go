@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+)
+
+// Whatever happens to servers while and after they begin a list, it is one list in the end,
+// and has all that was ever confirmed: they start late, are killed, stopped and cut off.
+func TestRandomBeginnings(t *testing.T) {
+	from, to := testutil.Seeds(30)
+	for seed := from; seed < to; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { runBeginning(t, rand.New(rand.NewPCG(seed, 0))) })
+		})
+	}
+}
+
+func runBeginning(t *testing.T, rng *rand.Rand) {
+	size := 1 + rng.IntN(5)
+	n := newNetwork(t, size)
+	defer n.stopAll()
+	var all, confirmed []string
+	for i := range size {
+		all = append(all, fmt.Sprint("N", i+1))
+	}
+	for step := range 40 {
+		name := all[rng.IntN(size)]
+		switch up := n.sites[name] != nil; rng.IntN(8) {
+		case 0, 1:
+			if !up {
+				n.start(name)
+			}
+		case 2:
+			if up {
+				n.stop(name)
+			}
+		case 3:
+			if up {
+				n.kill(name)
+			}
+		case 4:
+			n.move(rng.IntN(3), name)
+		case 5:
+			n.move(0, all...)
+		default:
+			stream := fmt.Sprint("S", step)
+			if up && n.sites[name].State().Leads && n.add(name, stream) == nil {
+				confirmed = append(confirmed, stream)
+			}
+		}
+		n.wait(time.Duration(rng.IntN(8000)) * time.Millisecond)
+	}
+	n.move(0, all...)
+	for _, name := range all {
+		if n.sites[name] == nil {
+			n.start(name)
+		}
+	}
+	n.wait(time.Minute)
+	leader := n.leader(all...)
+	if err := n.add(leader, "LAST"); err != nil {
+		t.Errorf("%s: %v", leader, err)
+	}
+	n.wait(time.Second)
+	for _, name := range all {
+		got := n.listed(name)
+		for _, s := range append(slices.Clone(confirmed), "LAST") {
+			if !slices.Contains(got, s) {
+				t.Errorf("%s has %q and lacks %s, which was confirmed", name, got, s)
+			}
+		}
+	}
+}

@@ -1,0 +1,229 @@
+// Package registrar changes the list of streams (jetstream/internal/meta) for any server of a system: it asks the
+// server that leads the list, which checks that no two streams have a name or a subject in common.
+package cluster
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+)
+
+// ElectionTimeout is how long a call waits for a leader. [JC-23]
+const ElectionTimeout = 2 * time.Second
+
+// Calls that servers send to the leader of the list.
+const (
+	CallList   = "list"   // listRequest
+	CallUnlist = "strike" // unlistRequest
+)
+
+// registrarLogger logs failures.
+type registrarLogger interface {
+	Debugf(format string, v ...any)
+	Warnf(format string, v ...any)
+}
+
+// Registrar is one server's access to the list. Any goroutine may call its methods.
+type Registrar struct {
+	// Immutable after construction; all are required.
+	Server  string // the name of this server
+	Site    *Site
+	Streams *meta.Directory
+	Peers   *rpc.Endpoint
+	Placer  *Placer
+	Handled *rpc.Dedupe
+	Log     registrarLogger
+	// Blocks reports whether a stream of a former cluster is about to take the name of a new one.
+	Blocks func(k meta.Key, id string) bool
+	// Admit returns an error if an account's limits leave no room for a new stream.
+	Admit func(account string, c *api.StreamConfig) *api.Error
+
+	changes sync.Mutex // held while the leader checks and lists a stream
+
+	// Owned by the caller of Maintain.
+	reassignedFor Memberships
+	reassignedAt  time.Time
+}
+
+// listRequest asks the leader to list a stream that a server has.
+type listRequest struct {
+	Account string      `json:"account"`
+	Stream  string      `json:"stream"`
+	Entry   meta.Stream `json:"entry"`
+	// Offered is set if the server has found the stream on its disk: the list may have it elsewhere.
+	Offered bool `json:"offered,omitempty"`
+}
+
+// unlistRequest is a stream that a server is about to delete.
+type unlistRequest struct {
+	Account string `json:"account"`
+	Stream  string `json:"stream"`
+	ID      string `json:"id"`
+	// Reply is that of the API call which the server is answering, "" for none.
+	Reply string `json:"reply,omitempty"`
+}
+
+// Leader returns the server that leads the list, and whether there is one.
+func (r *Registrar) Leader() (string, bool) {
+	st := r.Site.State()
+	if st.Leads {
+		return r.Server, true
+	}
+	return st.Leader, st.Leader != "" && st.Usable
+}
+
+// Enlist puts an entry with a configuration into the list.
+func (r *Registrar) Enlist(account string, entry *meta.Stream, c *api.StreamConfig, offered bool) *api.Error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return api.ErrStreamCreate.With(err)
+	}
+	entry.Config = text
+	q := &listRequest{account, c.Name, *entry, offered}
+	return r.askLeader(CallList, q, func() *api.Error { return r.listStream(q) })
+}
+
+// Unlist marks a stream as deleted in the list, and returns when this server knows that too. reply is
+// that of the API call which asks for it, "" for none.
+func (r *Registrar) Unlist(account, name, id, reply string) *api.Error {
+	q := &unlistRequest{account, name, id, reply}
+	err := r.askLeader(CallUnlist, q, func() *api.Error { return r.removeListed(q) })
+	if err == nil {
+		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
+	}
+	return err
+}
+
+// askLeader sends a call to the leader of the list, or calls here if this server leads.
+func (r *Registrar) askLeader(what string, q any, here func() *api.Error) *api.Error {
+	for deadline := time.Now().Add(ElectionTimeout); ; <-time.After(raft.TickInterval / 10) {
+		err := api.ErrClusterNotAvail
+		if leader, known := r.Leader(); known && leader == r.Server {
+			err = here()
+		} else if known {
+			err = r.askServer(leader, what, q)
+		}
+		// During a change of leader neither server changes the list, so retry. That is safe: a repeated
+		// call has the same result.
+		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+// askServer asks the server that leads the list, for as long as it does.
+func (r *Registrar) askServer(leader, what string, q any) *api.Error {
+	err := r.Peers.Ask(leader, what, q, nil, func() bool {
+		now, known := r.Leader()
+		return known && now != leader
+	})
+	if refused := (*api.Error)(nil); errors.As(err, &refused) {
+		return refused
+	} else if err != nil {
+		r.Log.Debugf("JetStream: %v", err)
+		return api.ErrClusterNotAvail
+	}
+	return nil
+}
+
+// listStream puts a stream into the list, which this server leads.
+func (r *Registrar) listStream(q *listRequest) *api.Error {
+	config := new(api.StreamConfig)
+	if err := json.Unmarshal(q.Entry.Config, config); err != nil {
+		return api.ErrBadRequest
+	}
+	r.changes.Lock()
+	defer r.changes.Unlock()
+	if q.Offered && q.Entry.Former == nil {
+		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
+			return r.listFound(q, older)
+		}
+	}
+	if l := r.Streams.Live(q.Account, q.Stream); l != nil {
+		if l.ID != q.Entry.ID || q.Offered && (!slices.Equal(l.Members, q.Entry.Members) || q.Entry.Former != nil && l.Holder != q.Entry.Holder) {
+			return api.ErrStreamNameExist
+		}
+		q.Entry.Revision, q.Entry.Found = l.Revision+1, l.Found
+	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
+		return api.ErrClusterNotAvail
+	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.Offered && !q.Entry.Created.After(old.Created) {
+		return api.ErrClusterNotAvail // its server's clock is behind, and it has not heard of the deleted one yet [JC-83]
+	} else if !q.Offered { // a stream that is on a disk already is never refused for a limit
+		if err := r.Admit(q.Account, config); err != nil {
+			return err
+		}
+	}
+	if r.Streams.Overlaps(q.Account, config) {
+		return api.ErrStreamSubjectOverlap
+	}
+	k := meta.Key{Account: q.Account, Stream: q.Stream}
+	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Put(k, &q.Entry) }))
+}
+
+// listFound lists a stream that a server has on disk, in place of older ones that conflict with it.
+func (r *Registrar) listFound(q *listRequest, older []*meta.Listing) *api.Error {
+	k := meta.Key{Account: q.Account, Stream: q.Stream}
+	if r.Streams.Live(k.Account, k.Stream) == nil && r.Blocks(k, q.Entry.ID) {
+		return api.ErrClusterNotAvail
+	}
+	q.Entry.Found = time.Now().UTC()
+	return r.changeError(r.Site.Change(func(l *meta.List) error {
+		if err := l.Put(k, &q.Entry); err != nil {
+			return err
+		}
+		for _, o := range older {
+			if o.Settings.Name == q.Stream {
+				continue
+			}
+			if err := l.Withdraw(meta.Key{Account: q.Account, Stream: o.Settings.Name}, q.Entry.ID); err != nil {
+				r.Log.Warnf("JetStream: %v", err) // the first change is staged, and has to be proposed
+			}
+		}
+		return nil
+	}))
+}
+
+// removeListed takes a stream out of the list, which this server leads.
+func (r *Registrar) removeListed(q *unlistRequest) *api.Error {
+	r.changes.Lock()
+	defer r.changes.Unlock()
+	if l := r.Streams.Live(q.Account, q.Stream); l == nil || l.ID != q.ID {
+		return nil
+	}
+	r.Handled.Admit(q.Reply, q.Stream, false) // this server may see the call only now, and would answer "not found"
+	k := meta.Key{Account: q.Account, Stream: q.Stream}
+	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Delete(k) }))
+}
+
+func (r *Registrar) changeError(err error) *api.Error {
+	if err == nil {
+		return nil
+	}
+	if !errors.Is(err, ErrNoLeader) {
+		r.Log.Warnf("JetStream: %v", err)
+	}
+	return api.ErrClusterNotAvail
+}
+
+// Answer handles a CallList or CallUnlist from another server.
+func (r *Registrar) Answer(c *rpc.Request) *api.Error {
+	if c.What == CallList {
+		q := new(listRequest)
+		if err := c.Read(q); err != nil {
+			return err
+		}
+		return r.listStream(q)
+	}
+	q := new(unlistRequest)
+	if err := c.Read(q); err != nil {
+		return err
+	}
+	return r.removeListed(q)
+}

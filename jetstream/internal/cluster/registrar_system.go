@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+)
+
+// reassignInterval is how often the meta leader looks for assignments to removed or renamed servers,
+// which a server with an outdated view may have made.
+const reassignInterval = 10 * time.Second
+
+// RemoveServer removes a server from the meta group, which this server must lead, and gives its replicas
+// to others. [JC-37]
+func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
+	st := r.Site.State()
+	server := findServer(st, matches)
+	if st.Memberships[server].RenamedTo != "" && !slices.Contains(st.Members, server) {
+		r.reassignAll()
+		return nil // its new name has taken its place
+	}
+	if err := r.membershipError(r.Site.Remove(server)); err != nil {
+		return err
+	}
+	r.await(func(st *State) bool { return st.Memberships[server].Removed })
+	r.reassignAll()
+	r.await(func(st *State) bool { return !slices.Contains(st.Members, server) }) // the caller may stop it next
+	return nil
+}
+
+// AdmitServer lets a removed server join the meta group again, which this server must lead.
+func (r *Registrar) AdmitServer(matches func(server string) bool) *api.Error {
+	return r.membershipError(r.Site.Admit(findServer(r.Site.State(), matches)))
+}
+
+// findServer returns a server that is or was a member of the meta group, "" if none matches.
+func findServer(st *State, matches func(server string) bool) string {
+	servers := slices.Concat(st.Members, slices.Sorted(maps.Keys(st.Memberships)))
+	if i := slices.IndexFunc(servers, matches); i >= 0 {
+		return servers[i]
+	}
+	return ""
+}
+
+func (r *Registrar) membershipError(err error) *api.Error {
+	switch {
+	case errors.Is(err, ErrNotMember):
+		return api.ErrClusterServerNotMember
+	case errors.Is(err, ErrNoMajority):
+		return api.ErrClusterNoPeers.With(err)
+	}
+	return r.changeError(err)
+}
+
+// await waits until done returns true, for ElectionTimeout at most.
+func (r *Registrar) await(done func(st *State) bool) {
+	for deadline := time.Now().Add(ElectionTimeout); !done(r.Site.State()) && time.Now().Before(deadline); {
+		<-time.After(raft.TickInterval / 10)
+	}
+}
+
+// Maintain moves assignments off removed and renamed servers, if this server leads the meta group. So a
+// new leader finishes what the last one has begun. One goroutine calls it, each second.
+func (r *Registrar) Maintain() {
+	st := r.Site.State()
+	if !st.Leads {
+		r.reassignedFor = nil
+		return
+	}
+	if maps.Equal(st.Memberships, r.reassignedFor) && time.Since(r.reassignedAt) < reassignInterval {
+		return
+	}
+	r.reassignedFor, r.reassignedAt = st.Memberships, time.Now()
+	for _, m := range st.Memberships {
+		if m.Removed || m.RenamedTo != "" {
+			r.reassignAll()
+			return
+		}
+	}
+}
+
+// reassignAll changes the assignments that name a removed or renamed server. It stops when this server
+// loses the leadership.
+func (r *Registrar) reassignAll() {
+	r.changes.Lock()
+	defer r.changes.Unlock()
+	for k, l := range r.Streams.All() {
+		entry := r.reassign(r.Site.State(), k, l)
+		if entry != nil && r.changeError(r.Site.Change(func(l *meta.List) error { return l.Put(k, entry) })) != nil {
+			return
+		}
+	}
+}
+
+// reassign returns the next assignment of a stream, nil if it stays as it is. A stream with no other
+// server to go to has one replica fewer until there is one, but keeps its last.
+func (r *Registrar) reassign(st *State, k meta.Key, l *meta.Listing) *meta.Stream {
+	leaves := func(server string) bool { return st.Memberships[server].Removed }
+	entry := *l.Stream
+	entry.Members, entry.Holder = st.Memberships.CurrentNames(l.Members), st.Memberships.CurrentName(l.Holder)
+	if l.Group != "" && slices.ContainsFunc(entry.Members, leaves) {
+		servers, err := r.Placer.PlaceWithout(st, &meta.Listing{Stream: &entry, Settings: l.Settings}, leaves)
+		if err != nil {
+			servers = slices.DeleteFunc(slices.Clone(entry.Members), leaves)
+		}
+		if len(servers) > 0 {
+			entry.Members = servers
+		}
+		if len(servers) > 0 && err != nil {
+			r.Log.Warnf("JetStream stream '%s > %s' has one replica fewer until another server can have it", k.Account, k.Stream)
+		}
+	}
+	if slices.Equal(entry.Members, l.Members) && entry.Holder == l.Holder {
+		return nil
+	}
+	if o := l.Origin; o != nil {
+		entry.Origin = &meta.Origin{Members: st.Memberships.CurrentNames(o.Members), Placement: o.Placement}
+	}
+	entry.Revision++
+	return &entry
+}
+
+// DeleteAll deletes the streams of an account from the list, and returns how many there were. The
+// servers that have them remove their files when they hear of it. [JC-63]
+func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
+	for k, l := range r.Streams.All() {
+		if k.Account != account {
+			continue
+		}
+		if err := r.Unlist(account, k.Stream, l.ID, ""); err != nil {
+			return deleted, err
+		}
+		deleted++
+	}
+	return deleted, r.changeError(r.Site.Change(func(l *meta.List) error { return l.NotePurged(account) }))
+}

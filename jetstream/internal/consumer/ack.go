@@ -1,0 +1,279 @@
+package consumer
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"math"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// Hot path.
+
+// The acknowledgements that may be sent to a message's reply subject.
+// [jetstream-consumers.md 11]
+var (
+	ackNak  = []byte("-NAK")
+	ackWork = []byte("+WPI")
+	ackNext = []byte("+NXT")
+	ackTerm = []byte("+TERM")
+)
+
+// AckTokens are the numbers in a reply subject: of deliveries, and the sequences in
+// stream and consumer.
+type AckTokens struct{ Count, Stream, Consumer uint64 }
+
+// ParseAck reads the numbers in an ack subject of either form. [J-36]
+func ParseAck(subj []byte) (t AckTokens, ok bool) {
+	const names, plainTokens, fullNames, fullTokens = 4, 9, 6, 11
+	skip, least := names, plainTokens
+	if n := bytes.Count(subj, dot) + 1; n >= fullTokens {
+		skip, least = fullNames, fullTokens
+	} else if n != plainTokens {
+		return t, false
+	}
+	var numbers [5]uint64
+	for i := range least {
+		token, rest, _ := bytes.Cut(subj, dot)
+		if subj = rest; i < skip {
+			continue
+		}
+		v, err := strconv.ParseUint(string(token), 10, 64)
+		if err != nil {
+			return t, false
+		}
+		numbers[i-skip] = v
+	}
+	return AckTokens{numbers[0], numbers[1], numbers[2]}, true
+}
+
+var dot = []byte(".")
+
+// ackAddresses returns the two forms of the tokens that follow $JS.ACK. and $JS.FC. The plain form
+// is stream and consumer. The full form puts domain and account first, to distinguish consumers of
+// the same name where accounts or domains are joined. Deliveries use one form; acknowledgements are
+// accepted in both. [J-110]
+func (c *Consumer) ackAddresses() (plain, full string) {
+	plain = c.env.Stream + "." + c.name
+	return plain, cmp.Or(c.env.Domain, "_") + "." + token.ShortName(c.env.Account.Name(), 8) + "." + plain
+}
+
+// handleAck handles an acknowledgement. [J-43]
+func (c *Consumer) handleAck(m *Message) {
+	t, ok := ParseAck(m.Subject)
+	if !ok {
+		return
+	}
+	ahead := t.Stream > c.state.State().Delivered.Stream // never delivered, or not since a reset
+	switch p := m.Payload; {
+	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
+		if ahead {
+			c.confirmIfGone(t.Stream, m.Reply)
+			return
+		}
+		c.ack(t)
+	case bytes.HasPrefix(p, ackNak):
+		c.nak(t, bytes.TrimSpace(p[len(ackNak):]))
+	case bytes.HasPrefix(p, ackWork):
+		c.extendAckWait(t)
+	case bytes.HasPrefix(p, ackTerm):
+		if ahead {
+			c.confirmIfGone(t.Stream, m.Reply)
+			return
+		}
+		c.term(t, string(bytes.TrimSpace(p[len(ackTerm):])))
+	case bytes.HasPrefix(p, ackNext):
+		if !ahead {
+			c.ack(t)
+		}
+		pull := *m
+		pull.Payload = bytes.TrimSpace(p[len(ackNext):])
+		c.noteActivity()
+		c.handlePull(&pull)
+		return
+	}
+	c.noteActivity()
+	if len(m.Reply) > 0 {
+		c.stream.Confirm(m.Reply)
+	}
+}
+
+// confirmIfGone confirms the acknowledgement of a message that is not delivered, if the stream no longer
+// has it: it cannot come again. Any other gets no response, since it is still to be delivered.
+func (c *Consumer) confirmIfGone(seq uint64, reply []byte) {
+	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
+		c.stream.Confirm(reply)
+	}
+}
+
+// acksAll reports whether an acknowledgement is for everything before it too.
+func (c *Consumer) acksAll() bool {
+	return c.cfg.AckPolicy == api.AckAll || c.cfg.AckPolicy == api.AckFlowControl
+}
+
+// ack acknowledges a message, or with AckAll everything up to it.
+func (c *Consumer) ack(t AckTokens) {
+	all := c.acksAll()
+	p, pending := c.state.State().GetPending(t.Stream)
+	count := c.countDeliveries(t.Stream)
+	var released []uint64
+	if all && (c.env.Traced || c.stream.Config().Retention != api.LimitsRetention) {
+		c.state.State().EachPending(func(w store.Pending) bool {
+			if w.StreamSeq > t.Stream {
+				return false
+			}
+			released = append(released, w.StreamSeq)
+			return true
+		})
+	} else if pending {
+		released = append(released, t.Stream)
+	}
+	wasStalled := c.isStalled()
+	if c.env.Traced {
+		for _, seq := range released {
+			c.stream.TraceSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
+		}
+	}
+	if n := c.propose(Change{Kind: Ack, Seq: t.Stream, Flag: all}); n == 0 || !pending && !all {
+		c.ackLate(t.Stream)
+		return
+	}
+	c.acked = time.Unix(0, c.env.Clock.Now())
+	if pending && c.sample > 0 && rand.IntN(100) < c.sample {
+		c.adviseAck(t, count, time.Duration(max(c.env.Clock.Now()-p.Time, 0))) // a postponed delivery has a future time
+	}
+	if c.stream.Config().Retention != api.LimitsRetention {
+		for _, seq := range released {
+			c.stream.Release(c, seq, nil)
+		}
+	}
+	if wasStalled {
+		c.stream.Wake(c)
+	}
+}
+
+// ackLate handles the acknowledgement of a message that was already given up or skipped by a reset:
+// a work queue must not keep finished work. An interest stream keeps messages from before the
+// consumer's start, which belong to other consumers.
+func (c *Consumer) ackLate(seq uint64) {
+	retention := c.stream.Config().Retention
+	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.start {
+		return
+	}
+	if c.env.Messages.Load(seq, &c.record) != nil || !c.Wants(c.record.Subject) {
+		return
+	}
+	c.stream.Release(c, seq, c.record.Subject)
+}
+
+// adviseAck publishes the metric of one acknowledgement. [J-109]
+func (c *Consumer) adviseAck(t AckTokens, count uint64, took time.Duration) {
+	c.stream.Advise("$JS.EVENT.METRIC.CONSUMER.ACK."+c.env.Stream+"."+c.name, "metric.v1.consumer_ack", func(ev events.Advisory) any {
+		return &events.ConsumerAdvisory{
+			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.Consumer, StreamSeq: t.Stream, AckTime: took, Deliveries: count,
+		}
+	})
+}
+
+// nak schedules a redelivery, at once or after a delay. It ignores deliveries from before a reset,
+// since those messages have been delivered again.
+func (c *Consumer) nak(t AckTokens, arg []byte) {
+	st := c.state.State()
+	if _, ok := st.GetPending(t.Stream); !ok || t.Consumer > st.Delivered.Consumer {
+		return
+	}
+	count := c.countDeliveries(t.Stream)
+	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MSG_NAKED."+c.env.Stream+"."+c.name, "advisory.v1.nak", func(ev events.Advisory) any {
+		return &events.ConsumerAdvisory{
+			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.Consumer, StreamSeq: t.Stream, Deliveries: count,
+		}
+	})
+	c.stream.TraceSeq(events.Nak, t.Stream, c.name, count)
+	if delay := nakDelay(arg); delay > 0 {
+		c.redelivery.unqueue(t.Stream)
+		c.redelivery.postpone(c, t.Stream, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
+		return
+	}
+	c.redelivery.queueAgain(c, t.Stream)
+	c.stream.Wake(c)
+}
+
+// nakDelay parses the delay of a NAK; a malformed one means no delay.
+func nakDelay(arg []byte) time.Duration {
+	if len(arg) == 0 {
+		return 0
+	}
+	if arg[0] == '{' {
+		var o struct {
+			Delay time.Duration `json:"delay"`
+		}
+		if json.Unmarshal(arg, &o) != nil {
+			return 0
+		}
+		return o.Delay
+	}
+	d, err := time.ParseDuration(string(arg))
+	if err != nil {
+		return 0
+	}
+	return d
+}
+
+// extendAckWait starts the ack wait of a message again.
+func (c *Consumer) extendAckWait(t AckTokens) {
+	if _, ok := c.state.State().GetPending(t.Stream); !ok {
+		return
+	}
+	c.redelivery.postpone(c, t.Stream, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.Stream))))
+}
+
+// term handles +TERM. With AckAll it also acknowledges the earlier messages.
+// [jetstream-consumers.md 11]
+func (c *Consumer) term(t AckTokens, reason string) {
+	if _, pending := c.state.State().GetPending(t.Stream); !pending {
+		c.adviseTerminated(t.Stream, t.Consumer, c.countDeliveries(t.Stream), reason)
+		c.propose(Change{Kind: Ack, Seq: t.Stream}) // clears its given-up state
+		c.ackLate(t.Stream)
+		return
+	}
+	c.Terminate(t.Stream, reason)
+	if c.acksAll() {
+		c.ack(t)
+	}
+}
+
+// Terminate stops the redelivery of a pending message that was not processed.
+func (c *Consumer) Terminate(seq uint64, reason string) {
+	p, ok := c.state.State().GetPending(seq)
+	if !ok {
+		return
+	}
+	count := c.countDeliveries(seq)
+	wasStalled := c.isStalled()
+	c.stream.TraceSeq(events.Term, seq, c.name, count)
+	c.propose(Change{Kind: Ack, Seq: seq})
+	c.acked = time.Unix(0, c.env.Clock.Now())
+	c.adviseTerminated(seq, p.ConsumerSeq, count, reason)
+	if c.stream.Config().Retention != api.LimitsRetention {
+		c.stream.Release(c, seq, nil)
+	}
+	if wasStalled {
+		c.stream.Wake(c)
+	}
+}
+
+// adviseTerminated publishes the advisory that dead-letter handlers listen for.
+func (c *Consumer) adviseTerminated(seq, consumerSeq, count uint64, reason string) {
+	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MSG_TERMINATED."+c.env.Stream+"."+c.name, "advisory.v1.terminated", func(ev events.Advisory) any {
+		return &events.ConsumerAdvisory{
+			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: consumerSeq, StreamSeq: seq, Deliveries: count, Reason: reason,
+		}
+	})
+}

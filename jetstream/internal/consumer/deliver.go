@@ -1,0 +1,277 @@
+package consumer
+
+import (
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// Hot path.
+
+// pendingCount is how many messages are still to be delivered for the first
+// time, if that is known.
+type pendingCount struct {
+	known bool
+	n     uint64
+}
+
+// numPending returns the number of messages not yet delivered. [J-36]
+func (c *Consumer) numPending() uint64 {
+	if !c.pending.known {
+		from := c.next
+		n := uint64(0)
+		if c.resume > 0 && c.next <= c.resume {
+			n, from = c.last.len(c.env.Messages.State().FirstSeq), c.resume+1
+		}
+		c.pending = pendingCount{true, n + c.env.Messages.NumPending(c.filter, from)}
+	}
+	return c.pending.n
+}
+
+// countFirstDelivery notes that one message has been delivered for the first time.
+func (c *Consumer) countFirstDelivery() {
+	if c.pending.known && c.pending.n > 0 {
+		c.pending.n--
+	}
+}
+
+// delivery is one message on its way to a client.
+type delivery struct {
+	seq   uint64
+	count uint64 // 1 for the first time
+}
+
+// mustBeAgreed reports whether a delivery must be replicated before it is sent: redeliveries carry
+// their count, and max_deliver limits it.
+func (c *Consumer) mustBeAgreed(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
+
+// Deliver delivers up to budget messages and reports whether there may be more.
+func (c *Consumer) Deliver(budget int) (more bool) {
+	if c.closed || c.Paused() {
+		return false
+	}
+	for range budget {
+		if !c.canDeliver() {
+			return false
+		}
+		d, ok := c.loadNext()
+		if !ok {
+			if !c.replay.held {
+				c.handleDrained()
+			}
+			return false
+		}
+		if c.cfg.Push() {
+			if !c.push.send(d) {
+				return false
+			}
+			continue
+		}
+		c.pulls.send(c, d)
+	}
+	return true
+}
+
+// canDeliver reports whether there is a receiver for a message.
+func (c *Consumer) canDeliver() bool {
+	if c.cfg.Push() {
+		return c.push.ready()
+	}
+	return c.pulls.ready(c)
+}
+
+// isStalled reports whether max_ack_pending blocks new deliveries. [J-42]
+func (c *Consumer) isStalled() bool {
+	return c.unacked > 0 && c.cfg.AckPolicy != api.AckNone && c.state.State().NumPending() >= c.unacked
+}
+
+// loadNext loads the next message into c.record: a redelivery if one is due, otherwise the stream's
+// next message. [jetstream-consumers.md 7]
+func (c *Consumer) loadNext() (delivery, bool) {
+	c.replay.held = false
+	if d, ok := c.redelivery.pick(c); ok {
+		return d, true
+	}
+	if c.isStalled() {
+		return delivery{}, false
+	}
+	for {
+		seq, err := c.peekNext()
+		switch {
+		case err == nil:
+			if seq > c.stream.LastAgreed() || !c.replay.isDue(c) {
+				return delivery{}, false
+			}
+			return delivery{seq, 1}, true
+		case errors.Is(err, store.ErrLost) && !errors.Is(err, store.ErrAway):
+			c.env.Log.Errorf("JetStream consumer '%s > %s > %s' skips message %d, which is damaged on disk",
+				c.env.Account.Name(), c.env.Stream, c.name, seq)
+			c.skipTo(seq + 1)
+		default:
+			if !errors.Is(err, store.ErrNotFound) {
+				c.retryRead()
+			}
+			return delivery{}, false
+		}
+	}
+}
+
+// readAgain is the wait before a failed read is retried.
+const readAgain = time.Second
+
+// retryRead wakes the consumer after readAgain. It is for messages that exist but could not be
+// read, for example for lack of file descriptors.
+func (c *Consumer) retryRead() {
+	c.env.Clock.SetBefore(&c.again, c.env.Clock.Now()+int64(readAgain))
+}
+
+// peekNext loads the stream's next message without advancing the consumer.
+func (c *Consumer) peekNext() (uint64, error) {
+	st := c.env.Messages
+	for c.resume > 0 && c.next <= c.resume {
+		seq := c.last.first()
+		if seq == 0 {
+			c.next = c.resume + 1
+			break
+		}
+		err := st.Load(seq, &c.record)
+		if !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) {
+			return seq, err // a read error does not mean that it is gone
+		}
+		c.last.dropBefore(seq + 1) // it was removed meanwhile
+		c.pending.known = false
+	}
+	if c.next > c.stream.LastSeq() {
+		return 0, store.ErrNotFound
+	}
+	seq, err := st.Next(c.filter, c.next, &c.record)
+	if errors.Is(err, store.ErrNotFound) {
+		c.next = c.stream.LastSeq() + 1
+	}
+	return seq, err
+}
+
+// skipTo advances the consumer to next.
+func (c *Consumer) skipTo(next uint64) {
+	c.last.dropBefore(next)
+	c.next = next
+	c.pending.known = false
+}
+
+// recordDelivery stages a delivery in the consumer's state and starts its ack wait.
+func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
+	noAck := c.cfg.AckPolicy == api.AckNone
+	c.propose(Change{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
+		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now(), Count: d.count,
+	}})
+	c.delivered, c.used = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
+	switch {
+	case Copying(c.cfg): // the mirror or source traces it itself
+	case d.count == 1:
+		c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
+	default:
+		c.stream.TraceMessage(events.Redeliver, &c.record, c.name, d.count)
+	}
+	if !noAck {
+		c.redelivery.watch(c, d, c.env.Clock.Now())
+	} else if c.stream.Config().Retention != api.LimitsRetention {
+		c.stream.Release(c, d.seq, c.record.Subject)
+	}
+}
+
+// advance moves the consumer past a message on its first delivery.
+func (c *Consumer) advance(d delivery) {
+	if d.count != 1 {
+		return
+	}
+	c.next = d.seq + 1
+	c.last.dropBefore(c.next)
+	c.countFirstDelivery()
+}
+
+// ackSubject returns the reply subject of a delivery. [J-36]
+//
+//	$JS.ACK.<address>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
+func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
+	b := append(append(c.text[:0], protocol.AckPrefix...), c.address...)
+	for _, n := range [...]uint64{d.count, d.seq, consumerSeq} {
+		b = strconv.AppendUint(append(b, '.'), n, 10)
+	}
+	b = strconv.AppendInt(append(b, '.'), c.record.Time, 10)
+	b = strconv.AppendUint(append(b, '.'), pending, 10)
+	c.text = b
+	return b
+}
+
+// body returns header block and payload as they are delivered. [jetstream-consumers.md
+// 7: headers_only]
+func (c *Consumer) body() (header, payload []byte) {
+	h := c.record.Header
+	if !Copying(c.cfg) {
+		h = events.StripHeader(h)
+	}
+	if !c.cfg.HeadersOnly {
+		return h, c.record.Payload
+	}
+	if len(h) == 0 {
+		h = []byte(api.HeaderVersion + "\r\n\r\n")
+	}
+	c.wire = append(append(c.wire[:0], h[:len(h)-2]...), "Nats-Msg-Size: "...)
+	c.wire = strconv.AppendInt(c.wire, int64(len(c.record.Payload)), 10)
+	c.wire = append(c.wire, "\r\n\r\n"...)
+	return c.wire, nil
+}
+
+// Wants reports whether a subject passes the filters.
+func (c *Consumer) Wants(subj []byte) bool {
+	filters := c.cfg.Filters()
+	if len(filters) == 0 {
+		return true
+	}
+	for _, f := range filters {
+		if subject.Matches(subj, f) {
+			return true
+		}
+	}
+	return false
+}
+
+// handleDrained is called when there is nothing more to deliver for now.
+func (c *Consumer) handleDrained() {
+	if c.cfg.Push() {
+		c.push.requestAcks()
+		return
+	}
+	c.pulls.endNoWait(c)
+}
+
+// Recount invalidates the pending count after messages were removed.
+func (c *Consumer) Recount() { c.pending.known = false }
+
+// CountAppended adds the messages appended after sequence last to the pending count. If the append
+// removed messages, the count is invalidated unless all of them had been delivered; some is set if
+// new messages may be among those removed.
+func (c *Consumer) CountAppended(recs []store.Record, last, removed uint64, some bool) {
+	if !c.pending.known {
+		return
+	}
+	if removed > 0 && (some || c.next <= last) {
+		c.pending.known = false
+		return
+	}
+	if c.next <= c.resume {
+		c.pending.known = false
+		return
+	}
+	for i := range recs {
+		if r := &recs[i]; r.Err == nil && r.Seq >= c.next && c.Wants(r.Subject) {
+			c.pending.n++
+		}
+	}
+}

@@ -1,0 +1,242 @@
+package consumer
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// Paused reports whether deliveries wait. [J-104]
+func (c *Consumer) Paused() bool {
+	return c.cfg.PauseUntil != nil && c.env.Clock.Until(*c.cfg.PauseUntil) > c.env.Clock.Now()
+}
+
+// armPause sets the timer that ends a pause.
+func (c *Consumer) armPause() {
+	if c.Paused() {
+		c.env.Clock.Set(&c.pause, c.env.Clock.Until(*c.cfg.PauseUntil))
+		c.advisePause(true)
+		return
+	}
+	c.env.Clock.Stop(&c.pause)
+}
+
+// endPause goes on after a pause.
+func (c *Consumer) endPause() {
+	if c.Paused() { // the time of day was set back
+		c.env.Clock.Set(&c.pause, c.env.Clock.Until(*c.cfg.PauseUntil))
+		return
+	}
+	c.advisePause(false)
+	c.stream.Wake(c)
+}
+
+func (c *Consumer) advisePause(paused bool) {
+	var until time.Time
+	if c.cfg.PauseUntil != nil {
+		until = *c.cfg.PauseUntil
+	}
+	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.PAUSE."+c.env.Stream+"."+c.name, "advisory.v1.consumer_pause", func(ev events.Advisory) any {
+		return &events.PauseAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, Paused: paused, Until: until}
+	})
+}
+
+// SetPause pauses the consumer, or with a time that has passed resumes it.
+func (c *Consumer) SetPause(until time.Time) error {
+	next := *c.cfg
+	next.PauseUntil = nil
+	if !until.IsZero() {
+		next.PauseUntil = &until
+	}
+	changed := (c.cfg.PauseUntil == nil) != until.IsZero() || !until.IsZero() && !until.Equal(*c.cfg.PauseUntil)
+	next.Stamp()
+	if err := c.saveConfig(&next); err != nil {
+		return err
+	}
+	if c.Paused() {
+		c.armPause()
+		c.pulls.endNoWait(c)
+	} else if changed {
+		c.env.Clock.Stop(&c.pause)
+		c.endPause()
+	}
+	return nil
+}
+
+// idleJitter is the least that an unused consumer lives beyond its threshold.
+const idleJitter = 100 * time.Millisecond
+
+// deleteRetry is how long an unused consumer stays after the disk has failed to delete it.
+const deleteRetry = 10 * time.Second
+
+// noteActivity restarts the inactivity timer. [J-47]
+func (c *Consumer) noteActivity() {
+	c.used = c.env.Clock.Now()
+	t := c.cfg.InactiveThreshold
+	if c.closed {
+		return
+	}
+	if t <= 0 || c.cfg.Push() && c.push.bound { // it had a threshold before an update
+		c.env.Clock.Stop(&c.idle)
+		return
+	}
+	jitter := idleJitter + time.Duration(rand.Int64N(int64(900*time.Millisecond)))
+	if c.cfg.Push() {
+		jitter = 0
+	}
+	c.env.Clock.Set(&c.idle, store.Later(store.Later(c.env.Clock.Now(), t), jitter))
+}
+
+// checkIdle deletes the consumer if it has been inactive for its threshold: no valid pull is
+// waiting, and no delivery is within its ack wait.
+func (c *Consumer) checkIdle() {
+	if c.cfg.Push() {
+		if c.push.checkInterest(); c.push.bound {
+			return
+		}
+	} else {
+		if end := store.Later(c.used, c.cfg.InactiveThreshold); end > c.env.Clock.Now() {
+			c.env.Clock.Set(&c.idle, store.Later(end, idleJitter))
+			return
+		}
+		c.pulls.removeAbandoned(c)
+		waits := c.pulls.len() > 0
+		c.state.State().EachPending(func(p store.Pending) bool {
+			at := c.redelivery.dueAt(c, p)
+			if _, again := c.redelivery.queued[p.StreamSeq]; !again && at > c.env.Clock.Now() {
+				waits = true
+			}
+			return !waits
+		})
+		if waits {
+			c.noteActivity()
+			return
+		}
+	}
+	if err := c.stream.Delete(c); err != nil {
+		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
+		c.env.Clock.Set(&c.idle, store.Later(c.env.Clock.Now(), deleteRetry))
+	}
+}
+
+// flowAck acknowledges by flow control: everything up to what the client names.
+// [J-106]
+func (c *Consumer) flowAck(header []byte) {
+	seq, err := strconv.ParseUint(string(protocol.HeaderValue(header, "Nats-Last-Stream")), 10, 64)
+	if err != nil {
+		return
+	}
+	// After a restart the consumer may be behind the client.
+	c.ack(AckTokens{Stream: min(seq, c.state.State().Delivered.Stream)})
+}
+
+// Reset restarts delivery at a sequence, or after the ack floor if seq is 0, and returns the
+// sequence. [J-105]
+func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
+	st := c.state.State()
+	if seq == 0 {
+		seq = st.AckFloor.Stream + 1
+	} else {
+		switch c.cfg.DeliverPolicy {
+		case api.DeliverAll:
+		case api.DeliverByStartSequence:
+			if seq < c.cfg.OptStartSeq {
+				return 0, api.ErrConsumerInvalidReset.With("below start seq")
+			}
+		case api.DeliverByStartTime:
+			if seq < c.env.Messages.SeqByTime(store.Nanos(*c.cfg.OptStartTime)) {
+				return 0, api.ErrConsumerInvalidReset.With("below start time")
+			}
+		default:
+			return 0, api.ErrConsumerInvalidReset.With("not allowed")
+		}
+	}
+	start, resume := c.start, c.resume
+	if c.start = min(c.start, seq); seq > c.stream.LastSeq()+1 {
+		c.start = seq // saved, so it survives a restart
+	}
+	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject {
+		c.resume = c.env.Messages.State().LastSeq // last per subject as of now
+	}
+	if start != c.start || resume != c.resume {
+		if err := c.saveMeta(); err != nil {
+			c.start, c.resume = start, resume
+			return 0, api.ErrConsumerStoreFailed.With(err)
+		}
+	}
+	c.restart(seq)
+	if c.stream.Config().Retention == api.InterestRetention {
+		c.stream.ReleaseAll(c.Filters()) // the skipped messages may no longer be needed
+	}
+	return seq, nil
+}
+
+// restart delivers from a sequence on, as a new consumer would.
+func (c *Consumer) restart(seq uint64) {
+	c.resetBefore(seq)
+	c.push.out, c.push.asked, c.push.askedAt = 0, "", 0
+	c.redelivery.stop(c)
+	c.redelivery = redelivery{}
+	c.redelivery.begin(c)
+	c.start = min(c.start, seq)
+	c.resumeFromState()
+	c.stream.Wake(c)
+}
+
+// Update replaces the configuration of the consumer. [J-32]
+func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
+	old := c.cfg
+	next.PauseUntil = old.PauseUntil // only PAUSE changes it
+	next.Stamp()
+	if err := api.CheckConsumerUpdate(old, next); err != nil {
+		return err
+	}
+	filtered := !slices.Equal(old.Filters(), next.Filters())
+	moved := old.DeliverSubject != next.DeliverSubject
+	if moved && c.push.bound {
+		return api.ErrConsumerNameExist
+	}
+	if err := c.saveConfig(next); err != nil {
+		return api.ErrConsumerStoreFailed.With(err)
+	}
+	if err := c.configure(next); err != nil {
+		return api.ErrConsumerCreate.With(err)
+	}
+	if filtered {
+		c.resumeFromState() // after the last delivery: the new filters may match what the old ones skipped
+	}
+	if moved || old.DeliverGroup != next.DeliverGroup {
+		c.push.stop()
+		c.push = push{}
+		c.push.begin(c)
+		c.push.watch()
+	}
+	if moved {
+		c.redelivery.queueAll(c)
+	}
+	c.redelivery.expire(c, c.env.Clock.Now()) // the ack waits may have changed
+	c.stream.ReleaseAll(filtersOrAll(old))
+	if filtered {
+		c.skipRemoved(0) // what only the old filters matched may have left the stream
+	}
+	c.noteActivity()
+	c.stream.Wake(c)
+	return nil
+}
+
+// RestartAs restarts delivery at the start position of cfg. It returns the old ack floor and the
+// next sequence to be delivered.
+func (c *Consumer) RestartAs(cfg *api.ConsumerConfig) (floor, next uint64) {
+	floor, next = c.state.State().AckFloor.Stream, c.startOf(cfg, new(uint64))
+	c.restart(next)
+	return floor, next
+}
+
+// Unbind marks the deliver subject as having no subscriber.
+func (c *Consumer) Unbind() { c.push.bound = false }

@@ -1,0 +1,182 @@
+package consumer
+
+import (
+	"errors"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// New creates a consumer.
+func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
+	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stored: env.Copied && cfg.MemoryStorage && !cfg.Direct}
+	c.start = c.startOf(cfg, &c.resume)
+	if err := c.prepare(cfg); err != nil {
+		return nil, err
+	}
+	if err := c.saveFirst(stateBefore(c.start)); err != nil {
+		return nil, err
+	}
+	c.next = c.start
+	c.findLastOnes()
+	return c, c.begin()
+}
+
+// Open recovers a consumer from its stored metadata and state.
+func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: meta.Start, resume: meta.Resume, stored: meta.Stored}
+	if err := c.prepare(meta.Config); err != nil {
+		return nil, err
+	}
+	st := c.state.State()
+	if st.Delivered.Stream == 0 && c.start > 1 {
+		c.resetBefore(c.start)
+	}
+	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.start-1)) {
+		c.propose(Change{Kind: Reset, State: &clamped})
+	}
+	return c, c.resumeAndBegin()
+}
+
+// Restore creates a consumer with a given state, such as one from a backup.
+func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
+	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, start: max(meta.Start, 1), resume: meta.Resume}
+	if err := c.prepare(meta.Config); err != nil {
+		return nil, err
+	}
+	if err := c.saveFirst(&st); err != nil {
+		return nil, err
+	}
+	return c, c.resumeAndBegin()
+}
+
+// prepare installs a configuration and opens the state.
+func (c *Consumer) prepare(cfg *api.ConsumerConfig) error {
+	if err := c.configure(cfg); err != nil {
+		return err
+	}
+	return c.openState()
+}
+
+// resetBefore resets the state so that everything before seq is delivered and acknowledged.
+func (c *Consumer) resetBefore(seq uint64) { c.propose(Change{Kind: Reset, State: stateBefore(seq)}) }
+
+// stateBefore returns the state of a consumer that begins at seq.
+func stateBefore(seq uint64) *store.ConsumerState {
+	before := store.SeqPair{Stream: seq - 1}
+	return &store.ConsumerState{Delivered: before, AckFloor: before}
+}
+
+// resumeAndBegin starts the consumer at the position in its state.
+func (c *Consumer) resumeAndBegin() error {
+	c.resumeFromState()
+	if err := c.begin(); err != nil {
+		return err
+	}
+	c.redelivery.recover(c)
+	return nil
+}
+
+// begin sets up the consumer's timers and subscriptions, and wakes it.
+func (c *Consumer) begin() error {
+	c.idle.Fire = func(int64) { c.checkIdle() }
+	c.pause.Fire = func(int64) { c.endPause() }
+	c.again.Fire = func(int64) { c.stream.Wake(c) }
+	c.redelivery.begin(c)
+	c.pulls.begin(c)
+	c.push.begin(c)
+	c.replay.begin(c)
+	if err := c.subscribe(); err != nil {
+		return err
+	}
+	c.push.watch()
+	c.armPause()
+	c.noteActivity()
+	c.stream.Wake(c)
+	return nil
+}
+
+// MessageKind is what a client sends to a consumer.
+type MessageKind uint8
+
+// The kinds.
+const (
+	AckMessage  MessageKind = iota // an acknowledgement, on the ack subject of a delivery
+	PullMessage                    // a request for messages
+	FlowMessage                    // the answer to a request of flow control
+)
+
+// Message is one message for a consumer. Its slices are valid until the end of the
+// stream's turn.
+type Message struct {
+	Kind                            MessageKind
+	Subject, Reply, Header, Payload []byte
+}
+
+// subscribe listens for acknowledgements, pulls and flow control.
+func (c *Consumer) subscribe() error {
+	plain, full := c.ackAddresses()
+	if c.address = plain; c.env.FullAddresses {
+		c.address = full
+	}
+	listen := func(subj string, kind MessageKind) error {
+		sub, err := c.env.Account.Handle(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			return c.stream.Receive(c, kind, p, m)
+		})
+		if err == nil {
+			c.subs = append(c.subs, sub)
+		}
+		return err
+	}
+	if c.cfg.AckPolicy != api.AckNone {
+		if err := errors.Join(listen(protocol.AckPrefix+plain+".*.*.*.*.*", AckMessage), listen(protocol.AckPrefix+full+".*.*.*.*.>", AckMessage)); err != nil {
+			return err
+		}
+	}
+	if c.cfg.FlowControl {
+		if err := listen(api.FlowPrefix+c.address+".*", FlowMessage); err != nil {
+			return err
+		}
+	}
+	return listen(api.Prefix+api.PullPrefix+plain, PullMessage)
+}
+
+// Handle processes an acknowledgement, a pull or a flow control reply.
+func (c *Consumer) Handle(m Message) {
+	switch {
+	case c.closed:
+	case m.Kind == AckMessage:
+		c.handleAck(&m)
+	case m.Kind == PullMessage:
+		c.handlePull(&m)
+	case m.Kind == FlowMessage:
+		c.handleFlow(&m)
+	}
+}
+
+// Close stops the consumer and ends its waiting pulls. It reports whether it was open.
+func (c *Consumer) Close() bool {
+	if c.closed {
+		return false
+	}
+	c.closed = true
+	for _, sub := range c.subs {
+		c.env.Account.Unhandle(sub)
+	}
+	for _, t := range []*clock.Timer{&c.idle, &c.pause, &c.again} {
+		c.env.Clock.Stop(t)
+	}
+	c.redelivery.stop(c)
+	c.push.stop()
+	c.replay.stop(c)
+	c.pulls.end(c, "409 Consumer Deleted", false)
+	return true
+}
+
+// EndPulls ends all pulls with a status. If pending is set, it includes their remaining counts.
+func (c *Consumer) EndPulls(status string, pending bool) { c.pulls.end(c, status, pending) }

@@ -1,0 +1,157 @@
+package consumer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/nats-io/nuid"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// pin is the one client of a group that is served while others wait.
+// [jetstream-consumers.md 10]
+type pin struct {
+	id    string
+	since time.Time
+	idle  clock.Timer // fires when the pinned client stops pulling
+}
+
+func (n *pin) begin(c *Consumer) { n.idle.Fire = func(int64) { n.clear(c, "timeout") } }
+
+func (n *pin) stop(c *Consumer) { c.env.Clock.Stop(&n.idle) }
+
+// leastUrgent is the last priority that a pull can have; the first is 0.
+const leastUrgent = 9
+
+// rank orders the pulls of a prioritized consumer. One that names no group, because it is
+// a number or empty, comes after all that do.
+func (p *pull) rank() int {
+	if p.Group == "" {
+		return leastUrgent + 1
+	}
+	return p.Priority
+}
+
+// checkPriority returns the status for a pull with invalid priority options, or "". [J-103]
+func (c *Consumer) checkPriority(r *pullRequest) string {
+	p := c.cfg.PriorityPolicy
+	switch {
+	case p != api.PriorityOverflow && (r.MinPending > 0 || r.MinAcks > 0):
+		return "400 Bad Request - Not a Overflow Priority consumer"
+	case p != api.PriorityPinned && r.ID != "":
+		return "400 Bad Request - Not a Pinned Client Priority consumer"
+	case r.Priority < 0 || r.Priority > leastUrgent:
+		return "400 Bad Request - Priority must be between 0 and 9"
+	case p == api.PriorityNone:
+		return ""
+	case r.Group == "":
+		return "400 Bad Request - Priority Group missing"
+	case !slices.Contains(c.cfg.PriorityGroups, r.Group):
+		return "400 Bad Request - Invalid Priority Group"
+	case p == api.PriorityPinned && r.ID != "" && c.pulls.pin.id != "" && r.ID != c.pulls.pin.id:
+		return "423 Nats-Pin-Id mismatch"
+	}
+	return ""
+}
+
+// eligible reports whether a pull may be served now.
+func (q *pulls) eligible(c *Consumer, p *pull) bool {
+	switch c.cfg.PriorityPolicy {
+	case api.PriorityOverflow:
+		if p.MinPending == 0 && p.MinAcks == 0 {
+			return true
+		}
+		return p.MinPending > 0 && c.numPending() >= p.MinPending ||
+			p.MinAcks > 0 && uint64(c.state.State().NumPending()) >= p.MinAcks
+	case api.PriorityPinned:
+		return q.pin.id == "" || p.ID == q.pin.id
+	}
+	return true
+}
+
+// noteRequest notes that the pinned client has asked.
+func (n *pin) noteRequest(c *Consumer, p *pull) {
+	if n.id != "" && p.ID == n.id && c.cfg.PinnedTTL > 0 {
+		c.env.Clock.Set(&n.idle, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
+	}
+}
+
+// markMessage adds the pin id to the header of a delivery, and returns the id: a new one if this
+// message pins the client, "" if nobody is pinned.
+func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
+	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" { // a pull that is a number names no group
+		return "", header
+	}
+	if id = n.id; id == "" {
+		id = nuid.Next()
+	}
+	if len(header) == 0 {
+		return id, []byte(api.HeaderVersion + "\r\nNats-Pin-Id: " + id + "\r\n\r\n")
+	}
+	return id, append(append([]byte{}, header[:len(header)-2]...), "Nats-Pin-Id: "+id+"\r\n\r\n"...)
+}
+
+// noteServed pins the first client that is served.
+func (n *pin) noteServed(c *Consumer, p *pull, id string) {
+	if id == n.id {
+		return
+	}
+	n.id, n.since = id, time.Unix(0, c.env.Clock.Now())
+	p.ID = id
+	n.noteRequest(c, p)
+	n.advise(c, "PINNED", "pinned", id, "")
+}
+
+// clear ends the pin; the next pull that is served gets it. reason is "timeout"
+// or "admin".
+func (n *pin) clear(c *Consumer, reason string) {
+	if n.id == "" {
+		return
+	}
+	old := n.id
+	n.id, n.since = "", time.Time{}
+	c.env.Clock.Stop(&n.idle)
+	n.advise(c, "UNPINNED", "unpinned", "", reason)
+	q := &c.pulls
+	for i := 0; i < len(q.list); {
+		if p := q.list[i]; p.ID == old {
+			q.remove(i)
+			c.finishPull(p, "423 Nats-Wrong-Pin-Id")
+			continue
+		}
+		i++
+	}
+	c.stream.Wake(c)
+}
+
+// advise publishes the advisory.
+func (n *pin) advise(c *Consumer, subj, typ, id, reason string) {
+	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
+		return &events.PinAdvisory{
+			Advisory: ev, Account: c.env.Account.Name(), Stream: c.env.Stream, Consumer: c.name, Group: c.priorityGroup(), PinnedID: id, Reason: reason,
+		}
+	})
+}
+
+// priorityGroup returns the first priority group, the only one in use.
+func (c *Consumer) priorityGroup() string {
+	if len(c.cfg.PriorityGroups) == 0 {
+		return ""
+	}
+	return c.cfg.PriorityGroups[0]
+}
+
+// groups returns the state of the priority groups for consumer info.
+func (q *pulls) groups(c *Consumer) []api.PriorityGroupState {
+	if c.priorityGroup() == "" {
+		return nil
+	}
+	return []api.PriorityGroupState{{Group: c.priorityGroup(), PinnedID: q.pin.id, PinnedTS: q.pin.since.UTC()}}
+}
+
+// Unpin ends the pin of a group's client; the next one that is served gets it.
+func (c *Consumer) Unpin() { c.pulls.pin.clear(c, "admin") }

@@ -1,0 +1,374 @@
+package consumer
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// pullRequest is the body of a pull. Durations are nanoseconds.
+// [jetstream-consumers.md 9]
+type pullRequest struct {
+	Batch      int           `json:"batch"`
+	Expires    time.Duration `json:"expires"`
+	NoWait     bool          `json:"no_wait"`
+	MaxBytes   int           `json:"max_bytes"`
+	Heartbeat  time.Duration `json:"idle_heartbeat"`
+	Group      string        `json:"group"`
+	ID         string        `json:"id"`
+	Priority   int           `json:"priority"`
+	MinPending uint64        `json:"min_pending"`
+	MinAcks    uint64        `json:"min_ack_pending"`
+}
+
+// shortestPullBeat is the least time between a pull's heartbeats. With a nanosecond the stream would
+// do nothing else.
+const shortestPullBeat = 10 * time.Millisecond
+
+// pull is a request that waits for messages.
+type pull struct {
+	pullRequest
+	reply   []byte
+	left    int   // messages
+	bytes   int   // bytes left of MaxBytes
+	got     int   // messages delivered
+	expires int64 // Unix nanoseconds, 0 for never
+	beat    int64 // next heartbeat, 0 for never
+	seen    bool  // by EachLongPull
+}
+
+// pulls are the requests of a consumer, in the order in which they are served.
+type pulls struct {
+	list   []*pull
+	expiry clock.Timer
+	pin    pin
+	env    *Env
+}
+
+func (q *pulls) begin(c *Consumer) {
+	q.expiry.Fire = func(now int64) { q.expire(c, now) }
+	q.pin.begin(c)
+	q.env = c.env
+}
+
+func (q *pulls) len() int { return len(q.list) }
+
+// parsePull parses the body of a pull: JSON or a batch size. Anything else asks for one message.
+func parsePull(body []byte) (r pullRequest, plain bool, err error) {
+	body = bytes.TrimSpace(body)
+	plain = true
+	switch {
+	case len(body) == 0:
+	case body[0] == '{':
+		plain = false
+		err = json.Unmarshal(body, &r)
+		var typ *json.UnmarshalTypeError
+		if errors.As(err, &typ) {
+			typ.Struct = "JSApiConsumerGetNextRequest" // as the reference calls it
+		}
+	default:
+		if n, e := strconv.Atoi(string(body)); e == nil {
+			r.Batch = n
+		}
+	}
+	r.Batch = max(r.Batch, 1)
+	return r, plain, err
+}
+
+// handlePull handles a pull request. [J-38]
+func (c *Consumer) handlePull(m *Message) {
+	if len(m.Reply) == 0 {
+		return
+	}
+	r, plain, err := parsePull(m.Payload)
+	if why := c.checkPull(m, &r, plain, err); why != "" {
+		c.sendStatus(m.Reply, why)
+		return
+	}
+	c.noteActivity()
+	q, now := &c.pulls, c.env.Clock.Now()
+	if why := c.checkNoWait(&r); why != "" {
+		c.sendStatus(m.Reply, why)
+		return
+	}
+	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
+		q.removeAbandoned(c)
+	}
+	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
+		if r.Heartbeat == 0 {
+			c.sendStatus(m.Reply, "409 Exceeded MaxWaiting")
+		}
+		return
+	}
+	if r.Heartbeat > 0 {
+		r.Heartbeat = max(r.Heartbeat, shortestPullBeat)
+	}
+	p := &pull{pullRequest: r, reply: bytes.Clone(m.Reply), left: r.Batch, bytes: r.MaxBytes}
+	if r.Expires != 0 {
+		p.expires = store.Later(now, r.Expires)
+		c.env.Clock.SetBefore(&q.expiry, p.expires)
+	}
+	if r.Heartbeat > 0 {
+		p.beat = store.Later(now, r.Heartbeat)
+		c.env.Clock.SetBefore(&q.expiry, p.beat)
+	}
+	q.list = append(q.list, p)
+	q.noteChange()
+	q.pin.noteRequest(c, p)
+	if c.Paused() {
+		q.endNoWait(c)
+	}
+	c.stream.Wake(c)
+}
+
+// checkNoWait returns the status for a no_wait pull if there are no messages, or fewer than earlier
+// pulls wait for; otherwise "".
+func (c *Consumer) checkNoWait(r *pullRequest) string {
+	if !r.NoWait {
+		return ""
+	}
+	left := c.numPending() + c.redelivery.countQueued(c)
+	taken := c.pulls.numRequested()
+	switch {
+	case left == 0 && r.Expires == 0:
+		return "404 No Messages"
+	case left > 0 && taken > left:
+		return "408 Requests Pending"
+	}
+	return ""
+}
+
+// numRequested returns how many messages are asked for already.
+func (q *pulls) numRequested() uint64 {
+	n := uint64(0)
+	for _, p := range q.list {
+		n += uint64(p.left)
+	}
+	return n
+}
+
+// checkPull returns the status for an invalid pull, or "".
+func (c *Consumer) checkPull(m *Message, r *pullRequest, plain bool, err error) string {
+	cfg := c.cfg
+	switch {
+	case cfg.Push():
+		return "409 Consumer is push based"
+	case api.CheckLevel(protocol.HeaderValue(m.Header, api.RequiredLevelHeader)) != nil:
+		return "412 Required Api Level"
+	case err != nil:
+		return "400 Bad Request - " + err.Error()
+	case r.Heartbeat > 0 && r.Heartbeat > r.Expires/2:
+		return "400 Bad Request - heartbeat value too large"
+	case cfg.MaxRequestBatch > 0 && r.Batch > cfg.MaxRequestBatch:
+		return fmt.Sprintf("409 Exceeded MaxRequestBatch of %d", cfg.MaxRequestBatch)
+	case cfg.MaxRequestExpires > 0 && r.Expires > cfg.MaxRequestExpires:
+		return fmt.Sprintf("409 Exceeded MaxRequestExpires of %v", cfg.MaxRequestExpires)
+	case cfg.MaxRequestMaxBytes > 0 && r.MaxBytes > cfg.MaxRequestMaxBytes:
+		return fmt.Sprintf("409 Exceeded MaxRequestMaxBytes of %d", cfg.MaxRequestMaxBytes)
+	case plain:
+		return ""
+	}
+	return c.checkPriority(r)
+}
+
+// sendStatus sends a status message, which has a header and no payload.
+func (c *Consumer) sendStatus(to []byte, line string) {
+	c.stream.Send(to, nil, nil, []byte(api.HeaderVersion+" "+line+"\r\n\r\n"), nil)
+}
+
+// finishPull ends a pull with a status that includes its remaining messages and bytes.
+func (c *Consumer) finishPull(p *pull, line string) {
+	c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
+		api.HeaderVersion, line, p.left, max(p.bytes, 0)), nil)
+}
+
+// ready reports whether a waiting pull may be served. If none may, it ends the no_wait pulls.
+func (q *pulls) ready(c *Consumer) bool {
+	if q.nextToServe(c) >= 0 {
+		return true
+	}
+	q.endNoWait(c)
+	return false
+}
+
+// nextToServe returns the index of the pull whose turn it is, -1 for none. [J-39]
+// [jetstream-consumers.md 10]
+func (q *pulls) nextToServe(c *Consumer) int {
+	best := -1
+	for i, p := range q.list {
+		if !q.eligible(c, p) {
+			continue
+		}
+		if c.cfg.PriorityPolicy != api.PriorityPrioritized {
+			return i
+		}
+		if best < 0 || p.rank() < q.list[best].rank() {
+			best = i
+		}
+	}
+	return best
+}
+
+// send sends a message to the pull whose turn it is.
+func (q *pulls) send(c *Consumer, d delivery) {
+	i := q.nextToServe(c)
+	p := q.list[i]
+	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.ID != "" {
+		q.remove(i)
+		c.finishPull(p, "423 Nats-Wrong-Pin-Id") // the client must pull again without the id
+		return
+	}
+	seq := c.state.State().Delivered.Consumer + 1
+	pending := c.numPending()
+	if d.count == 1 && pending > 0 {
+		pending--
+	}
+	header, payload := c.body()
+	id, header := q.pin.markMessage(c, p, header)
+	reply := c.ackSubject(d, seq, pending)
+	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
+	if p.MaxBytes > 0 && size > p.bytes {
+		q.remove(i)
+		c.finishPull(p, "409 Message Size Exceeds MaxBytes")
+		return
+	}
+	if !c.stream.Deliver(c.mustBeAgreed(d), p.reply, reply, c.record.Subject, header, payload) {
+		q.remove(i) // the requester is gone; the next pull gets the message [J-40]
+		return
+	}
+	q.pin.noteServed(c, p, id)
+	c.redelivery.dequeue(d.seq)
+	c.advance(d)
+	c.recordDelivery(d, seq)
+	p.left--
+	p.got++
+	p.bytes -= size
+	q.list = append(append(q.list[:i], q.list[i+1:]...), p)
+	if p.Heartbeat > 0 {
+		p.beat = store.Later(c.env.Clock.Now(), p.Heartbeat)
+	}
+	if p.left == 0 || p.MaxBytes > 0 && p.bytes == 0 { // no status: the client counts too
+		q.remove(len(q.list) - 1)
+		if p.MaxBytes > 0 && p.bytes > 0 {
+			c.finishPull(p, "409 Batch Completed")
+		}
+	}
+}
+
+// remove takes a pull out.
+func (q *pulls) remove(i int) {
+	q.noteChange()
+	copy(q.list[i:], q.list[i+1:])
+	q.list[len(q.list)-1] = nil
+	q.list = q.list[:len(q.list)-1]
+}
+
+// endNoWait ends the no_wait pulls.
+func (q *pulls) endNoWait(c *Consumer) {
+	for i := 0; i < len(q.list); {
+		p := q.list[i]
+		if p.NoWait && (p.expires == 0 || p.got > 0) {
+			q.remove(i)
+			c.sendStatus(p.reply, "404 No Messages")
+			continue
+		}
+		i++
+	}
+}
+
+// removeAbandoned removes the pulls whose reply subject has no interest.
+func (q *pulls) removeAbandoned(c *Consumer) {
+	acc := c.env.Account
+	for i := 0; i < len(q.list); {
+		if acc.HasInterest(q.list[i].reply) {
+			i++
+			continue
+		}
+		q.remove(i)
+	}
+}
+
+// expire ends expired pulls and sends the heartbeats that are due. [J-41]
+func (q *pulls) expire(c *Consumer, now int64) {
+	next := int64(0)
+	sooner := func(at int64) {
+		if at > 0 && (next == 0 || at < next) {
+			next = at
+		}
+	}
+	for i := 0; i < len(q.list); {
+		p := q.list[i]
+		if p.expires > 0 && p.expires <= now {
+			q.remove(i)
+			c.used = now
+			c.finishPull(p, "408 Request Timeout")
+			continue
+		}
+		if p.beat > 0 && p.beat <= now {
+			if !c.sendHeartbeat(p.reply, "") {
+				q.remove(i)
+				continue
+			}
+			p.beat = store.Later(now, p.Heartbeat)
+		}
+		sooner(p.expires)
+		sooner(p.beat)
+		i++
+	}
+	if next > 0 {
+		c.env.Clock.Set(&q.expiry, next)
+	}
+}
+
+// sendHeartbeat sends a heartbeat with the consumer's position, and reports whether it had a
+// receiver.
+func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
+	st := c.state.State()
+	b := fmt.Appendf(nil, "%s 100 Idle Heartbeat\r\nNats-Last-Consumer: %d\r\nNats-Last-Stream: %d\r\n", api.HeaderVersion, st.Delivered.Consumer, st.Delivered.Stream)
+	if stalled != "" {
+		b = fmt.Appendf(b, "Nats-Consumer-Stalled: %s\r\n", stalled)
+	}
+	return c.stream.Send(to, nil, nil, append(b, "\r\n"...), nil)
+}
+
+// end answers all pulls with a status.
+func (q *pulls) end(c *Consumer, line string, pending bool) {
+	c.env.Clock.Stop(&q.expiry)
+	q.pin.stop(c)
+	for _, p := range q.list {
+		q.noteChange()
+		if pending {
+			c.finishPull(p, line)
+		} else {
+			c.sendStatus(p.reply, line)
+		}
+	}
+	q.list = nil
+}
+
+// noteChange reports that a pull has come or gone, if anybody watches.
+func (q *pulls) noteChange() {
+	if changed := q.env.PullsChanged; changed != nil {
+		changed()
+	}
+}
+
+// EachLongPull calls f with the reply subject, which is immutable, of each pull that was waiting at
+// the last call already. It reports whether there are newer ones. [JC-52]
+func (c *Consumer) EachLongPull(f func(reply []byte)) (newer bool) {
+	for _, p := range c.pulls.list {
+		if p.seen {
+			f(p.reply)
+		}
+		newer, p.seen = newer || !p.seen, true
+	}
+	return newer
+}

@@ -1,0 +1,214 @@
+package consumer
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// The window of flow control, in bytes. [jetstream-consumers.md 8]
+const (
+	firstWindow = 2 << 20
+	maxWindow   = 32 << 20
+)
+
+// push is the delivery state of a push consumer. [J-46]
+type push struct {
+	c       *Consumer
+	subject []byte
+	bound   bool        // the deliver subject has a subscriber
+	unwatch func()      // ends the watch for subscriptions, nil if there is none
+	beatAt  clock.Timer // the next heartbeat
+	rate    clock.Timer // until more may be sent
+	allowed int64       // Unix nanoseconds until which the rate limit is used up
+
+	// Flow control.
+	window   int
+	out      int    // bytes sent and not confirmed
+	asked    string // subject of the open request, "" for none
+	askedFor int    // bytes that its answer confirms
+	askedAt  uint64 // the last consumer sequence then
+}
+
+func (p *push) begin(c *Consumer) {
+	p.c, p.subject, p.window = c, []byte(c.cfg.DeliverSubject), firstWindow
+	p.beatAt.Fire = func(int64) { p.heartbeat() }
+	p.rate.Fire = func(int64) { c.stream.Wake(c) }
+}
+
+// watch begins to listen for interest in the deliver subject.
+func (p *push) watch() {
+	if !p.c.cfg.Push() {
+		return
+	}
+	p.unwatch = p.c.env.Interest.watch(p.c)
+	p.checkInterest()
+	p.armHeartbeat()
+}
+
+func (p *push) stop() {
+	p.c.env.Clock.Stop(&p.beatAt)
+	p.c.env.Clock.Stop(&p.rate)
+	if p.unwatch != nil {
+		p.unwatch()
+	}
+}
+
+// checkInterest updates bound. Only subscriptions to exactly the deliver subject count, in the
+// deliver group if there is one: a subscriber to `>` would otherwise take the messages of an absent
+// worker. [jetstream-consumers.md 8]
+func (p *push) checkInterest() {
+	c := p.c
+	if c.closed || !c.cfg.Push() {
+		return
+	}
+	bound := c.env.Account.HasSubscription(p.subject, c.cfg.DeliverGroup)
+	if bound == p.bound {
+		return
+	}
+	p.bound = bound
+	if bound {
+		p.out, p.asked = 0, ""
+		p.armHeartbeat()
+		c.stream.Wake(c)
+	}
+	c.noteActivity()
+}
+
+// armHeartbeat schedules the next heartbeat.
+func (p *push) armHeartbeat() {
+	if hb := p.c.cfg.Heartbeat; hb > 0 {
+		p.c.env.Clock.Set(&p.beatAt, store.Later(p.c.env.Clock.Now(), hb))
+	}
+}
+
+// heartbeat sends a heartbeat when nothing was delivered.
+func (p *push) heartbeat() {
+	p.armHeartbeat()
+	if !p.bound {
+		return
+	}
+	stalled := ""
+	if p.isWindowFull() || p.answersAreAcks() {
+		stalled = p.asked
+	}
+	p.c.sendHeartbeat(p.subject, stalled)
+	p.askedAt = 0 // the last request may have been lost with a link
+	p.requestAcks()
+}
+
+// isWindowFull reports whether flow control holds the consumer back.
+func (p *push) isWindowFull() bool { return p.c.cfg.FlowControl && p.out >= p.window }
+
+// answersAreAcks reports whether the answers of flow control are acknowledgements. [J-106]
+func (p *push) answersAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
+
+// requestAcks sends a flow control request if its reply is the only way to get pending messages
+// acknowledged. No further delivery may come soon to trigger one, or be allowed before then.
+func (p *push) requestAcks() {
+	st := p.c.state.State()
+	if p.answersAreAcks() && p.asked == "" && st.NumPending() > 0 && p.askedAt != st.Delivered.Consumer {
+		p.requestFlow()
+	}
+}
+
+// ready reports whether a message may be sent now.
+func (p *push) ready() bool { return p.bound && !p.isWindowFull() }
+
+// isTooEarly reports whether the rate limit holds back a message of size bytes. If so, it wakes the
+// consumer when the message may be sent.
+func (p *push) isTooEarly(size int) bool {
+	now := p.c.env.Clock.Now()
+	if p.c.cfg.RateLimit == 0 {
+		return false
+	}
+	done := max(p.allowed, now) + p.sendTime(int64(size))
+	if at := done - p.sendTime(p.burst()); p.allowed > now && at > now {
+		p.c.env.Clock.SetBefore(&p.rate, at)
+		return true
+	}
+	p.allowed = done
+	return false
+}
+
+// sendTime returns how long sending so many bytes takes at the rate limit, in
+// nanoseconds.
+func (p *push) sendTime(bytes int64) int64 {
+	return int64(float64(bytes*8) / float64(p.c.cfg.RateLimit) * float64(time.Second))
+}
+
+// burst returns how many bytes may be sent at once: the largest message.
+// [jetstream-consumers.md 8]
+func (p *push) burst() int64 {
+	if size := p.c.stream.Config().MaxMsgSize; size > 0 {
+		return int64(size)
+	}
+	return p.c.env.MaxPayload
+}
+
+// send sends the loaded message and reports whether it could.
+func (p *push) send(d delivery) bool {
+	c := p.c
+	seq := c.state.State().Delivered.Consumer + 1
+	pending := c.numPending()
+	if d.count == 1 && pending > 0 {
+		pending--
+	}
+	header, payload := c.body()
+	reply := c.ackSubject(d, seq, pending)
+	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
+	if p.isTooEarly(size) {
+		return false
+	}
+	if !c.stream.Deliver(c.mustBeAgreed(d), p.subject, reply, c.record.Subject, header, payload) {
+		p.bound = false
+		c.stream.Enqueue(p.checkInterest)
+		return false
+	}
+	c.redelivery.dequeue(d.seq)
+	c.advance(d)
+	c.recordDelivery(d, seq)
+	p.armHeartbeat()
+	if c.cfg.FlowControl {
+		p.countSent(size)
+	}
+	return true
+}
+
+// countSent adds a delivery to the window, and sends a flow control request if one is due.
+func (p *push) countSent(size int) {
+	p.out += size
+	if p.asked == "" && (p.out > p.window/2 || p.answersAreAcks() && 2*p.c.state.State().NumPending() >= p.c.unacked) {
+		p.requestFlow()
+	}
+}
+
+// requestFlow sends a flow control request.
+func (p *push) requestFlow() {
+	const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	var id [4]byte
+	for i := range id {
+		id[i] = letters[rand.IntN(len(letters))]
+	}
+	p.asked = api.FlowPrefix + p.c.address + "." + string(id[:])
+	p.askedFor, p.askedAt = p.out, p.c.state.State().Delivered.Consumer
+	p.c.stream.Send(p.subject, []byte(p.asked), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
+}
+
+// handleFlow handles the answer to a flow control request.
+func (c *Consumer) handleFlow(m *Message) {
+	p := &c.push
+	if p.asked == "" || string(m.Subject) != p.asked {
+		return
+	}
+	if c.cfg.AckPolicy == api.AckFlowControl {
+		c.flowAck(m.Header)
+	}
+	p.asked = ""
+	p.out = max(p.out-p.askedFor, 0)
+	p.window = min(2*p.window, maxWindow)
+	c.stream.Wake(c)
+}

@@ -1,0 +1,199 @@
+package consumer
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// redelivery tracks the ack waits of a consumer and its queue of redeliveries. [J-45]
+// [jetstream-consumers.md 12]
+type redelivery struct {
+	timer  clock.Timer
+	queue  []uint64 // to be delivered again, in this order
+	queued map[uint64]struct{}
+}
+
+func (r *redelivery) begin(c *Consumer) {
+	r.timer.Fire = func(now int64) { r.expire(c, now) }
+	r.queued = make(map[uint64]struct{})
+}
+
+func (r *redelivery) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
+
+// recover resumes the ack waits of messages delivered before a restart.
+func (r *redelivery) recover(c *Consumer) {
+	if c.state.State().NumPending() > 0 {
+		r.expire(c, c.env.Clock.Now())
+	}
+}
+
+// ackWait returns how long a message may be worked on after its nth delivery.
+func (c *Consumer) ackWait(n uint64) time.Duration {
+	if b := c.cfg.BackOff; len(b) > 0 {
+		return b[min(int(max(n, 1))-1, len(b)-1)]
+	}
+	return c.cfg.AckWait
+}
+
+// countDeliveries returns how often a pending message has been delivered.
+func (c *Consumer) countDeliveries(seq uint64) uint64 {
+	if n := c.state.State().Redelivered[seq]; n > 0 {
+		return n
+	}
+	return 1
+}
+
+// watch waits for the acknowledgement of a delivery.
+func (r *redelivery) watch(c *Consumer, d delivery, now int64) {
+	if w := c.ackWait(d.count); w > 0 {
+		c.env.Clock.SetBefore(&r.timer, store.Later(now, w))
+	}
+}
+
+// postpone moves a pending message's redelivery to at. It shifts the stored delivery time, so the
+// change survives a restart.
+func (r *redelivery) postpone(c *Consumer, seq uint64, at int64) {
+	n := c.countDeliveries(seq)
+	c.propose(Change{Kind: Deliver, Delivery: store.Delivery{
+		ConsumerSeq: c.state.State().Delivered.Consumer, StreamSeq: seq, Time: at - int64(c.ackWait(n)), Count: n,
+	}})
+	c.env.Clock.SetBefore(&r.timer, at)
+}
+
+// dueAt returns when a pending message is to be delivered again, 0 for never.
+func (r *redelivery) dueAt(c *Consumer, p store.Pending) int64 {
+	if w := c.ackWait(c.countDeliveries(p.StreamSeq)); w > 0 {
+		return store.Later(p.Time, w)
+	}
+	return 0
+}
+
+// expire queues what has not been acknowledged in time.
+func (r *redelivery) expire(c *Consumer, now int64) {
+	var due []uint64
+	next := int64(0)
+	c.state.State().EachPending(func(p store.Pending) bool {
+		if _, ok := r.queued[p.StreamSeq]; ok {
+			return true
+		}
+		switch at := r.dueAt(c, p); {
+		case at == 0:
+		case at <= now:
+			due = append(due, p.StreamSeq)
+		case next == 0 || at < next:
+			next = at
+		}
+		return true
+	})
+	for _, seq := range due {
+		r.queueAgain(c, seq)
+	}
+	if next > 0 {
+		c.env.Clock.Set(&r.timer, next)
+	}
+	if len(due) > 0 {
+		c.stream.Wake(c)
+	}
+}
+
+// queueAgain queues a message for redelivery, or gives it up if it has reached max_deliver.
+func (r *redelivery) queueAgain(c *Consumer, seq uint64) {
+	if limit := c.cfg.MaxDeliver; limit > 0 && c.countDeliveries(seq) >= uint64(limit) {
+		c.giveUp(seq)
+		return
+	}
+	if _, ok := r.queued[seq]; ok {
+		return
+	}
+	r.queued[seq] = struct{}{}
+	r.queue = append(r.queue, seq)
+}
+
+// giveUp stops the redelivery of a message that has reached max_deliver.
+func (c *Consumer) giveUp(seq uint64) {
+	n := c.countDeliveries(seq)
+	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention // such streams keep the message for dead-letter handlers
+	if c.propose(Change{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
+		return
+	}
+	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
+		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
+	})
+	c.stream.TraceSeq(events.MaxDeliveries, seq, c.name, n)
+	c.stream.Wake(c) // there is room for another one
+}
+
+// pick loads the next message that is to be delivered again.
+func (r *redelivery) pick(c *Consumer) (delivery, bool) {
+	for len(r.queue) > 0 {
+		seq := r.queue[0]
+		if _, ok := c.state.State().GetPending(seq); !ok {
+			r.pop()
+			continue
+		}
+		err := c.env.Messages.Load(seq, &c.record)
+		switch {
+		case err == nil:
+			return delivery{seq, c.countDeliveries(seq) + 1}, true
+		case errors.Is(err, store.ErrAway), !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
+			c.retryRead()
+			return delivery{}, false
+		}
+		r.pop()
+		c.Terminate(seq, "")
+	}
+	return delivery{}, false
+}
+
+// countQueued returns how many messages are to be delivered again, without those that were
+// acknowledged while they waited for that.
+func (r *redelivery) countQueued(c *Consumer) (n uint64) {
+	for _, seq := range r.queue {
+		if _, ok := c.state.State().GetPending(seq); ok {
+			n++
+		}
+	}
+	return n
+}
+
+// dequeue removes a message from the queue when it has been delivered.
+func (r *redelivery) dequeue(seq uint64) {
+	if len(r.queue) > 0 && r.queue[0] == seq {
+		r.pop()
+	}
+}
+
+// unqueue removes a message whose redelivery is postponed from the queue.
+func (r *redelivery) unqueue(seq uint64) {
+	if _, ok := r.queued[seq]; ok {
+		delete(r.queued, seq)
+		r.queue = slices.DeleteFunc(r.queue, func(s uint64) bool { return s == seq })
+	}
+}
+
+func (r *redelivery) pop() {
+	delete(r.queued, r.queue[0])
+	r.queue = r.queue[1:]
+	if len(r.queue) == 0 {
+		r.queue = nil
+	}
+}
+
+// queueAll queues all pending messages at once, after the deliver subject has changed.
+func (r *redelivery) queueAll(c *Consumer) {
+	var seqs []uint64
+	c.state.State().EachPending(func(p store.Pending) bool {
+		seqs = append(seqs, p.StreamSeq)
+		return true
+	})
+	for _, seq := range seqs {
+		r.queueAgain(c, seq)
+	}
+	c.stream.Wake(c)
+}

@@ -1,0 +1,129 @@
+package consumer
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// Stream is what a consumer needs of its stream. All methods but Receive and Enqueue are called on
+// the stream's goroutine.
+type Stream interface {
+	// Config returns the configuration in force.
+	Config() *api.StreamConfig
+	// LastSeq returns the sequence of the last message, LastAgreed that of the last one which
+	// may be delivered.
+	LastSeq() uint64
+	LastAgreed() uint64
+
+	// Propose applies a change to a consumer's state as part of this turn, and returns its count; see
+	// ChangeKind.
+	Propose(state store.Consumer, ch Change) (count uint64)
+	// SyncReusedName commits and syncs the turn so far, if the disk may still have the state of a
+	// former consumer under the name. found says that the store had one.
+	SyncReusedName(name string, found bool) error
+	// SaveConsumer writes or removes a consumer's metadata.
+	SaveConsumer(n layout.ConsumerNote) error
+	// Confirm sends an empty message when all changes of this turn are durable.
+	Confirm(reply []byte)
+	// Release removes a message that a consumer is done with, unless another one needs it. subj may be
+	// nil if it is not known.
+	Release(by *Consumer, seq uint64, subj []byte)
+	// ReleaseAll does the same for all messages that filters match, after a consumer's filters or
+	// position have changed.
+	ReleaseAll(filters []string)
+
+	// Send publishes a message and reports whether anybody gets it. shown is the
+	// subject that the receiver sees, nil for to.
+	Send(to, reply, shown, header, payload []byte) bool
+	// Deliver is like Send for a stored message. If counts is set, the message is held until the
+	// copies of the stream have agreed on the delivery.
+	Deliver(counts bool, to, reply, shown, header, payload []byte) bool
+	// Advise publishes an event; see advisory.Publish.
+	Advise(subj, typ string, body func(events.Advisory) any)
+	// TraceMessage reports what became of a traced message, see package lifecycle;
+	// TraceSeq does so when that is durable.
+	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
+	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
+
+	// Receive queues a client's message for the consumer's Handle in the stream's next turn. It
+	// reports whether there was room.
+	Receive(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
+	// Enqueue runs fn in the stream's next turn.
+	Enqueue(fn func())
+	// Wake schedules the consumer's Deliver for the end of this turn or the next.
+	Wake(c *Consumer)
+	// Delete ends and deletes the consumer. After an error of the disk it goes on.
+	Delete(c *Consumer) error
+}
+
+// Env is what the consumers of one stream have in common. It is immutable.
+type Env struct {
+	Stream   string // its name
+	Created  time.Time
+	Account  *core.Account
+	Messages store.Stream
+	Clock    *clock.Clock
+	Log      core.Logger
+	FS       vfs.FS
+	Dir      string // the stream's folder, "" if it is in memory
+	Copied   bool   // other servers have copies of the stream
+	Interest *Interest
+	Traced   bool // lifecycle tracing is on, see package lifecycle
+
+	Domain        string
+	FullAddresses bool  // subjects of acknowledgements name domain and account
+	MaxPayload    int64 // the server's, in bytes
+	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
+	MaxAckPending func() int
+	// PullsChanged, unless nil, is called when a pull begins or ceases to wait. It must cost next to nothing.
+	PullsChanged func()
+}
+
+// Change is a change of a consumer's state.
+type Change struct {
+	Kind     ChangeKind
+	Flag     bool                 // see the kind
+	Seq      uint64               // of the message, in the stream
+	Delivery store.Delivery       // for Deliver
+	State    *store.ConsumerState // for Reset
+}
+
+// ChangeKind is what a change does.
+type ChangeKind uint8
+
+// The changes.
+const (
+	Deliver ChangeKind = iota // Delivery; Flag: no acknowledgement is expected
+	Ack                       // Seq; Flag: all below too. Counts 1 if anything was pending
+	GiveUp                    // Seq; Flag: keep the number of deliveries. Counts 1 if it was pending
+	Reset                     // State
+)
+
+// Apply applies the change to a state and returns its count; see ChangeKind.
+func (ch *Change) Apply(to store.Consumer) (count uint64) {
+	done := false
+	switch ch.Kind {
+	case Deliver:
+		to.Deliver(ch.Delivery, ch.Flag)
+	case Ack:
+		done = to.Ack(ch.Seq, ch.Flag)
+	case GiveUp:
+		done = to.GiveUp(ch.Seq, ch.Flag)
+	case Reset:
+		to.Reset(*ch.State)
+	}
+	if done {
+		return 1
+	}
+	return 0
+}
+
+// propose changes the consumer's state.
+func (c *Consumer) propose(ch Change) uint64 { return c.stream.Propose(c.state, ch) }

@@ -1,0 +1,123 @@
+package events
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// AdvisoryPrefix begins the subjects of advisories.
+const AdvisoryPrefix = "$JS.EVENT.ADVISORY."
+
+// Advisory is what all advisories and metrics have in common. [jetstream-api.md 10]
+type Advisory struct {
+	Type   string    `json:"type"`
+	ID     string    `json:"id"`
+	Time   time.Time `json:"timestamp"`
+	Domain string    `json:"domain,omitempty"`
+}
+
+// ConsumerAdvisory reports what was done to a consumer, or what became of a message.
+// Members that an event does not have are left out.
+type ConsumerAdvisory struct {
+	Advisory
+	Stream      string        `json:"stream"`
+	Consumer    string        `json:"consumer"`
+	Action      string        `json:"action,omitempty"`
+	ConsumerSeq uint64        `json:"consumer_seq,omitempty"`
+	StreamSeq   uint64        `json:"stream_seq,omitempty"`
+	AckTime     time.Duration `json:"ack_time,omitempty"`
+	Deliveries  uint64        `json:"deliveries,omitempty"`
+	Reason      string        `json:"reason,omitempty"`
+}
+
+// PauseAdvisory reports that a consumer was paused or resumed.
+type PauseAdvisory struct {
+	Advisory
+	Stream   string    `json:"stream"`
+	Consumer string    `json:"consumer"`
+	Paused   bool      `json:"paused"`
+	Until    time.Time `json:"pause_until"` // zero for none
+}
+
+// PinAdvisory reports that a pull was pinned, or is not any more.
+type PinAdvisory struct {
+	Advisory
+	Account  string `json:"account,omitempty"`
+	Stream   string `json:"stream"`
+	Consumer string `json:"consumer"`
+	Group    string `json:"group"`
+	PinnedID string `json:"pinned_id,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+}
+
+// BatchAdvisory reports that a batch was abandoned.
+type BatchAdvisory struct {
+	Advisory
+	Account string `json:"account,omitempty"`
+	Stream  string `json:"stream"`
+	Batch   string `json:"batch"`
+	Reason  string `json:"reason"`
+}
+
+// QuorumLostAdvisory reports that messages are damaged.
+type QuorumLostAdvisory struct {
+	Advisory
+	Stream string    `json:"stream"`
+	Lost   *api.Lost `json:"lost"`
+}
+
+// ElectionAdvisory reports who leads a stream or a consumer, or that nobody can. [JC-70] [JC-71]
+type ElectionAdvisory struct {
+	Advisory
+	Account  string         `json:"account,omitempty"` // in the system account
+	Stream   string         `json:"stream"`
+	Consumer string         `json:"consumer,omitempty"`
+	Leader   string         `json:"leader,omitempty"`
+	Replicas []*api.Replica `json:"replicas"`
+}
+
+// AuditAdvisory describes an API call.
+type AuditAdvisory struct {
+	Advisory
+	Server   string          `json:"server"`
+	Client   json.RawMessage `json:"client"`
+	Subject  string          `json:"subject"`
+	Request  string          `json:"request,omitempty"`
+	Response string          `json:"response"`
+}
+
+// StreamAdvisory describes what was done to a stream.
+type StreamAdvisory struct {
+	Advisory
+	Stream string `json:"stream"`
+	Action string `json:"action"`
+}
+
+// SnapshotAdvisory describes a snapshot or a restore.
+type SnapshotAdvisory struct {
+	Advisory
+	Stream string           `json:"stream"`
+	State  *api.StreamState `json:"state,omitempty"`
+	Start  *time.Time       `json:"start,omitempty"`
+	End    *time.Time       `json:"end,omitempty"`
+	Bytes  int64            `json:"bytes,omitempty"`
+	Client json.RawMessage  `json:"client,omitempty"`
+	Error  string           `json:"error,omitempty"`
+}
+
+// LimitAdvisory describes calls that were dropped.
+type LimitAdvisory struct {
+	Advisory
+	Server  string `json:"server"`
+	Dropped int    `json:"dropped"`
+}
+
+// DomainAdvisory reports who leads the list of streams. [JC-72]
+type DomainAdvisory struct {
+	Advisory
+	Leader   string         `json:"leader"` // its peer id
+	Replicas []*api.Replica `json:"replicas"`
+	Cluster  string         `json:"cluster"`
+}

@@ -1,0 +1,102 @@
+package migrate
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/natsstore"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// A server that belonged to a cluster has copies of streams that others have too, and perhaps of
+// streams that were deleted while it was away. Which copy counts is decided when the servers are
+// together again (jetstream/internal/migrate). This file records what that needs: the position of each copy,
+// and which streams the cluster had.
+
+// FormerList is the list of streams of a cluster of nats-servers, as one of them had it.
+type FormerList struct {
+	// Term and Index tell which of two lists is newer.
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+	// Servers is how many kept the list.
+	Servers int `json:"servers"`
+	// IDs are midge's ids of the streams and of their consumers.
+	IDs []string `json:"ids"`
+}
+
+// formerListName is the file with the list, beside the records of imported streams.
+const formerListName = "list"
+
+// ReadFormerList returns the list that was taken over into a server's folder, nil if there was none.
+func ReadFormerList(disk vfs.FS, dir string) (*FormerList, error) {
+	m, err := metafile.Read(disk, path.Join(dir, importedDir), formerListName)
+	if errors.Is(err, vfs.ErrNotExist) {
+		return nil, nil
+	}
+	l := new(FormerList)
+	if err == nil {
+		err = json.Unmarshal(m.Data, l)
+	}
+	return l, err
+}
+
+// openCluster finds out whether the server belonged to a cluster, and keeps the list of its streams.
+func (imp *importer) openCluster(root fs.FS) error {
+	var err error
+	if imp.cluster, err = natsstore.OpenCluster(root, imp.keys); err != nil {
+		return err
+	}
+	if imp.cluster == nil || imp.DryRun {
+		return nil
+	}
+	c := imp.cluster
+	l := &FormerList{Term: c.Term, Index: c.Index, Servers: c.Servers}
+	if old, err := ReadFormerList(imp.FS, imp.Dir); err == nil && old != nil && old.Term == l.Term && old.Index == l.Index {
+		return nil
+	}
+	for ref, a := range c.Streams {
+		l.IDs = append(l.IDs, layout.Identity(ref.Account, ref.Name, a.Created))
+		for name, x := range a.Consumers {
+			l.IDs = append(l.IDs, consumerID(ref, name, x.Created))
+		}
+	}
+	slices.Sort(l.IDs)
+	text, err := json.Marshal(l)
+	if err == nil {
+		err = metafile.Write(imp.FS, path.Join(imp.Dir, importedDir), formerListName, text)
+	}
+	return err
+}
+
+// settleWaiting handles a copy that was taken over earlier and waits for those of other servers. It
+// reports whether the stream must be taken over again: because the copy is unused and the original
+// has changed, or because this copy is to count alone and is missing.
+func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool, err error) {
+	alone := slices.Contains(imp.Alone, ref.Name)
+	dir, there, err := imp.findPlace(ref)
+	if err != nil || !there {
+		return alone, err
+	}
+	meta, _, err := layout.ReadPlaced(imp.FS, dir)
+	if err != nil || meta.Former == nil || imp.DryRun || !alone && !changed {
+		return false, err
+	}
+	if changed {
+		delete(imp.present, ref.Account) // and is read again
+		if err := metafile.Rename(imp.FS, dir, layout.StreamFile, layout.DeletedFile); err != nil {
+			return false, err
+		}
+		return true, layout.Clear(imp.FS, dir, layout.DeletedFile, importingName)
+	}
+	meta.Former = nil
+	text, err := json.Marshal(meta)
+	if err == nil {
+		err = metafile.Write(imp.FS, dir, layout.StreamFile, text)
+	}
+	return false, err
+}

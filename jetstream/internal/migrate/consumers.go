@@ -1,0 +1,172 @@
+package migrate
+
+import (
+	"encoding/json"
+	"fmt"
+	"path"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/natsstore"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+)
+
+// copyConsumers copies the consumers. One that cannot be read is left out, with a note.
+func (c *streamCopy) copyConsumers() error {
+	for i := range c.from.Consumers {
+		from := &c.from.Consumers[i]
+		if err := c.copyConsumer(from); err != nil {
+			return fmt.Errorf("consumer %q: %w", from.Name, err)
+		}
+	}
+	if err := c.copyCursors(); err != nil {
+		return err
+	}
+	return c.store.Commit(0)
+}
+
+// copyCursors sets where the copying of the stream's sources goes on.
+func (c *streamCopy) copyCursors() error {
+	for _, src := range c.config.Sources {
+		if err := c.resetConsumer(source.CursorName(src), c.mark.Sources.state(src)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *streamCopy) copyConsumer(from *natsstore.Consumer) error {
+	if from.Err != nil {
+		c.from.Notes = append(c.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, from.Err))
+		return nil
+	}
+	cfg, err := readConsumer(from.Config, from.Name)
+	if err != nil {
+		c.from.Notes = append(c.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, err))
+		return nil
+	}
+	if from.StateErr != nil {
+		c.from.Notes = append(c.from.Notes, fmt.Sprintf("consumer %q begins anew, and may deliver messages again: %v", from.Name, from.StateErr))
+	}
+	if cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
+		c.from.Notes = append(c.from.Notes, fmt.Sprintf("nats-server has copied this stream by consumer %q. If midge has the copy now, that reads by another one: "+
+			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, c.from.Name, from.Name))
+	}
+	meta := c.metaOf(from, cfg)
+	state := positionOf(c.store, from.State, &meta, c.mark.Began)
+	if err := c.resetConsumer(from.Name, state); err != nil {
+		return err
+	}
+	text, err := json.Marshal(&meta)
+	if err != nil {
+		return err
+	}
+	folder := path.Join(c.dir, layout.ConsumersDir)
+	if layout.Passing(cfg) {
+		folder = path.Join(c.dir, layout.PassingDir)
+	}
+	name, err := layout.ConsumerFile(c.imp.FS, folder, from.Name)
+	if err != nil {
+		return err
+	}
+	return metafile.Write(c.imp.FS, folder, name, text)
+}
+
+// metaOf returns what midge keeps of a consumer beside its position.
+func (c *streamCopy) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig) layout.ConsumerMeta {
+	meta := layout.ConsumerMeta{Name: from.Name, Created: from.Created, Config: cfg}
+	if from.Created.Year() < 2 { // ephemeral ones lose it at a restart
+		meta.Created = c.from.Created
+	}
+	return meta
+}
+
+// positionOf returns where a nats-server consumer continues in its stream, and sets the matching
+// fields of meta. Without a state the consumer starts as its configuration says.
+func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.ConsumerMeta, now time.Time) store.ConsumerState {
+	st, cfg := s.State(), meta.Config
+	meta.Start = max(cfg.OptStartSeq, 1)
+	if cfg.DeliverPolicy == api.DeliverLastPerSubject && (state == nil || state.Delivered.Consumer == 0) {
+		meta.Resume = st.LastSeq
+	}
+	if state != nil {
+		state = natsstore.TrimState(state, st.FirstSeq)
+		restartLastWait(state, cfg.MaxDeliver, now)
+		state.Clamp(max(st.LastSeq, meta.Start-1))
+		return *state
+	}
+	switch cfg.DeliverPolicy {
+	case api.DeliverNew: // when it was made, not now
+		meta.Start = max(s.SeqByTime(meta.Created.UnixNano()), 1)
+	case api.DeliverLast:
+		meta.Start = max(st.LastSeq, 1)
+	case api.DeliverByStartTime:
+		if cfg.OptStartTime != nil {
+			meta.Start = max(s.SeqByTime(cfg.OptStartTime.UnixNano()), 1)
+		}
+	}
+	before := store.SeqPair{Stream: meta.Start - 1}
+	return store.ConsumerState{Delivered: before, AckFloor: before}
+}
+
+// restartLastWait restarts the ack_wait of messages on their last delivery: midge drops such a
+// message when the wait ends, while old releases of nats-server keep it.
+func restartLastWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
+	if maxDeliver <= 0 {
+		return
+	}
+	var last []store.Pending
+	s.EachPending(func(p store.Pending) bool {
+		if max(s.Redelivered[p.StreamSeq], 1) >= uint64(maxDeliver) {
+			last = append(last, p)
+		}
+		return true
+	})
+	delivered, floor := s.Delivered, s.AckFloor
+	for _, p := range last {
+		s.Deliver(store.Delivery{ConsumerSeq: p.ConsumerSeq, StreamSeq: p.StreamSeq, Time: now.UnixNano(), Count: s.Redelivered[p.StreamSeq]}, false)
+	}
+	s.Delivered, s.AckFloor = delivered, floor
+}
+
+func (c *streamCopy) resetConsumer(name string, state store.ConsumerState) error {
+	to, err := c.store.Consumer(name)
+	if err != nil {
+		return err
+	}
+	to.Reset(state)
+	return nil
+}
+
+// compareConsumers compares the positions of the consumers.
+func (c *streamCopy) compareConsumers() error {
+	return c.eachPosition(func(name string, want store.ConsumerState) error {
+		got, err := c.store.Consumer(name)
+		if err == nil && !got.State().Equal(&want) {
+			err = fmt.Errorf("consumer %q: %w", name, errDiffers)
+		}
+		return err
+	})
+}
+
+// eachPosition calls f with the position of each consumer that is not left out.
+func (c *streamCopy) eachPosition(f func(name string, state store.ConsumerState) error) error {
+	for i := range c.from.Consumers {
+		from := &c.from.Consumers[i]
+		if from.Err != nil {
+			continue
+		}
+		cfg, err := readConsumer(from.Config, from.Name)
+		if err != nil {
+			continue // it was left out
+		}
+		meta := c.metaOf(from, cfg)
+		if err := f(from.Name, positionOf(c.store, from.State, &meta, c.mark.Began)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package migrate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// reader is the position of a consumer of the copy.
+type reader struct {
+	filters []string // none for everything
+	state   *store.ConsumerState
+	once    bool // max_deliver is 1: what it gave up looks like what it finished
+}
+
+// wants reports whether the message is one for this consumer.
+func (r *reader) wants(m *store.Record) bool {
+	return len(r.filters) == 0 || slices.ContainsFunc(r.filters, func(f string) bool { return subject.Matches(m.Subject, f) })
+}
+
+// finished reports whether the consumer has acknowledged the message.
+func (r *reader) finished(m *store.Record) bool {
+	if r.once || m.Seq > r.state.Delivered.Stream {
+		return false
+	}
+	_, pending := r.state.GetPending(m.Seq)
+	_, gaveUp := r.state.Redelivered[m.Seq]
+	return !pending && !gaveUp
+}
+
+// findReaders returns the consumers, or nil if one was left out, since its needs are unknown.
+func (c *streamCopy) findReaders() (list []reader, last uint64, err error) {
+	for i := range c.from.Consumers {
+		from := &c.from.Consumers[i]
+		if from.Err != nil {
+			return nil, 0, nil
+		}
+		cfg, err := readConsumer(from.Config, from.Name)
+		if err != nil {
+			return nil, 0, nil //nolint:nilerr // it was left out, which is said
+		}
+		position, err := c.store.Consumer(from.Name)
+		if err != nil {
+			return nil, 0, err
+		}
+		r := reader{filters: cfg.Filters(), state: position.State(), once: cfg.MaxDeliver == 1}
+		list, last = append(list, r), max(last, r.state.Delivered.Stream)
+	}
+	return list, last, nil
+}
+
+// eachFinished calls do for the messages that a consumer wanted and none needs any more.
+func (c *streamCopy) eachFinished(do func(seq uint64) error) error {
+	readers, last, err := c.findReaders()
+	if err != nil || len(readers) == 0 {
+		return err
+	}
+	var rec store.Record
+	wants := func(r reader) bool { return r.wants(&rec) }
+	needs := func(r reader) bool { return r.wants(&rec) && !r.finished(&rec) }
+	for seq := uint64(1); seq <= last; seq++ {
+		if seq, err = c.store.Next(nil, seq, &rec); err != nil || seq > last {
+			return nil //nolint:nilerr // there is none: the comparison has read them all
+		}
+		if slices.ContainsFunc(readers, wants) && !slices.ContainsFunc(readers, needs) {
+			if err := do(seq); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findReturned looks for messages that have reappeared although all consumers have finished with
+// them: releases before 2.10 lose the last deletes in a crash. As when such a server starts, they
+// are removed from an interest stream and stay in a work queue.
+func (c *streamCopy) findReturned() error {
+	if c.config.Retention == api.LimitsRetention {
+		return nil
+	}
+	queue := c.config.Retention == api.WorkQueueRetention
+	count, first := 0, "" // of many sequences
+	err := c.eachFinished(func(seq uint64) error {
+		if count++; count <= 10 {
+			first += fmt.Sprint(" ", seq)
+		}
+		if queue {
+			return nil
+		}
+		if _, err := c.store.Remove(seq, false); err != nil || count%1000 > 0 {
+			return err
+		}
+		return c.store.Commit(0)
+	})
+	if err != nil || count == 0 {
+		return err
+	}
+	note := fmt.Sprintf("%d messages that all consumers had acknowledged are left out:%s", count, first)
+	if queue {
+		note = fmt.Sprintf("%d messages that were done are in the queue again, as nats-server has them after its crash. The same consumers do not get them; "+
+			"nats stream rmm %s removes one, they begin with%s", count, c.from.Name, first)
+	}
+	c.from.Notes = append(c.from.Notes, note)
+	return c.store.Commit(0)
+}

@@ -1,0 +1,423 @@
+package migrate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/natsstore"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// The files of nats-server are beside midge's own streams:
+//
+//	<dir>/jetstream/<account>/streams/<stream>/     the original, which is only read
+//	<dir>/jetstream/<account>/.importing-<stream>/  the copy, until it is whole and compared
+//	<dir>/jetstream/<account>/<stream>/             the copy, as any stream
+//	<dir>/imported/*.meta                           one for each stream that was taken over
+//
+// One rename makes the copy a stream. Its folder contains the copy's mark, so that after a crash
+// right after the rename the stream is not mistaken for midge's own. The record in imported
+// outlives the stream: a stream that was deleted here does not come back.
+const (
+	importingName = "importing"
+	importedDir   = "imported"
+)
+
+// Options say where streams are taken over, and which.
+type Options struct {
+	// FS is where the server's streams are; nil is the disk.
+	FS vfs.FS
+	// Dir is the folder of the server's streams.
+	Dir string
+	// Originals is where the nats-server has kept its accounts; nil means Dir on the disk.
+	Originals fs.FS
+	// Free returns the room on the disk of a folder in bytes; nil if it is not known.
+	Free func(dir string) int64
+	// Cipher, Key and PreviousKey are those of midge's streams. The originals are read
+	// with the same keys.
+	Cipher           file.Cipher
+	Key, PreviousKey []byte
+
+	// DryRun reads everything and writes nothing.
+	DryRun bool
+	// Configs are the configurations of streams whose own cannot be read or used,
+	// as JSON, by the streams' names.
+	Configs map[string][]byte
+	// Again names streams to take over once more although that was done before. They
+	// must have been deleted from midge.
+	Again []string
+	// Alone names streams of a cluster whose copy here counts without the other copies, even if they
+	// were taken over before.
+	Alone []string
+	// Stop ends the work between two blocks. The next call goes on from there.
+	Stop <-chan struct{}
+	// Progress is called with how far the work is, as text.
+	Progress func(text string)
+
+	standBy <-chan struct{} // closed when another server leads; acts like Stop
+}
+
+// Result is what became of a stream of nats-server's.
+type Result struct {
+	Account, Stream string
+	Messages, Bytes uint64
+	Consumers       int
+	// Done is set if midge has the stream now, or would have it after a dry run.
+	Done bool
+	// Before is set if it was taken over earlier.
+	Before bool
+	// Err is why it was not taken over.
+	Err error
+	// Notes are about what is different or damaged.
+	Notes []string
+
+	original string // the fingerprint that it had
+}
+
+// importer takes over what nats-server has stored in this server's folder.
+type importer struct {
+	Options
+	keys    natsstore.Keys
+	present map[string][]*api.StreamConfig // midge's streams, by account
+	cluster *natsstore.Cluster             // that the server belonged to, nil for none
+
+	number, total int // of streams
+	percent       int
+	planned       int64 // bytes of the disk that a dry run would have used
+}
+
+// Import takes over the streams that a nats-server has stored in a server's folder,
+// which no server uses meanwhile. The originals are only read, and stay.
+func Import(o Options) (list []Result, err error) {
+	if o.FS == nil {
+		o.FS = vfs.OS{}
+	}
+	root, dir := o.originals()
+	if root == nil {
+		return nil, nil
+	}
+	refs, listErr := natsstore.List(root)
+	if listErr != nil {
+		listErr = withAdvice(listErr)
+	}
+	if len(refs) == 0 {
+		return nil, listErr
+	}
+	if !o.DryRun {
+		unlock, lockErr := o.FS.Lock(o.Dir)
+		if lockErr != nil {
+			return nil, fmt.Errorf("%s: %w", o.Dir, withAdvice(lockErr))
+		}
+		defer func() { err = errors.Join(err, unlock()) }()
+	}
+	imp := &importer{Options: o, total: len(refs), keys: o.keys(), present: make(map[string][]*api.StreamConfig)}
+	writer := ""
+	if dir != "" && !o.DryRun {
+		writer = userOf(dir, root, refs)
+	}
+	var clusterErr error
+	if writer == "" {
+		clusterErr = imp.openCluster(root)
+	}
+	for i, ref := range refs {
+		imp.number, imp.percent = i+1, -1
+		r := Result{Account: ref.Account, Stream: ref.Name}
+		if writer == "" {
+			r.Err = imp.importStream(root, ref, &r)
+		} else {
+			r.Err = fmt.Errorf("%s still uses it: stop that one first", writer)
+		}
+		r.Done = r.Err == nil
+		list = append(list, r)
+		if errors.Is(r.Err, errStopped) {
+			break
+		}
+	}
+	if o.DryRun { // the server may still run
+		return list, errors.Join(listErr, clusterErr)
+	}
+	for i := range list {
+		r := &list[i]
+		if now, err := natsstore.Fingerprint(root, natsstore.Ref{Account: r.Account, Name: r.Stream}); r.Done && !r.Before && err == nil && now != r.original {
+			r.Notes = append(r.Notes, imp.describeChange(r.Stream, time.Now()))
+		}
+	}
+	return list, errors.Join(listErr, clusterErr)
+}
+
+// originals returns where nats-server keeps its accounts: it adds "jetstream" to a store_dir that does
+// not end in it. root is nil if there is no such place; dir is "" if root is not a folder on the disk.
+func (o *Options) originals() (root fs.FS, dir string) {
+	if o.Originals != nil {
+		return o.Originals, ""
+	}
+	if _, ok := o.FS.(vfs.OS); !ok {
+		return nil, ""
+	}
+	if path.Base(o.Dir) == "jetstream" {
+		if list, err := natsstore.List(os.DirFS(o.Dir)); err == nil && len(list) > 0 {
+			return diskFolder{o.Dir}, o.Dir
+		}
+	}
+	dir = path.Join(o.Dir, "jetstream")
+	return diskFolder{dir}, dir
+}
+
+// keys returns the keys that nats-server may have used.
+func (o *Options) keys() natsstore.Keys { return natsstore.Keys{string(o.Key), string(o.PreviousKey)} }
+
+// diskFolder is a folder on the disk whose errors have the whole path.
+type diskFolder struct{ dir string }
+
+func (d diskFolder) Open(name string) (fs.File, error) {
+	f, err := os.DirFS(d.dir).Open(name)
+	return f, d.withFullPath(err)
+}
+
+// Stat implements fs.StatFS.
+func (d diskFolder) Stat(name string) (fs.FileInfo, error) {
+	i, err := fs.Stat(os.DirFS(d.dir), name)
+	return i, d.withFullPath(err)
+}
+
+func (d diskFolder) withFullPath(err error) error {
+	if e, ok := err.(*fs.PathError); ok { //nolint:errorlint // as os.DirFS returns it
+		e.Path = path.Join(d.dir, e.Path)
+	}
+	return err
+}
+
+func (imp *importer) stopped() bool {
+	select {
+	case <-imp.Stop: // never, if it is nil
+		return true
+	case <-imp.standBy:
+		return true
+	default:
+		return false
+	}
+}
+
+// showProgress reports how far a stream is, each percent once.
+func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
+	if percent == imp.percent || imp.Progress == nil {
+		return
+	}
+	imp.percent = percent
+	imp.Progress(fmt.Sprintf("taking over '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.number, imp.total, percent))
+}
+
+// importStream takes one stream over, or returns why not.
+func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) error {
+	now, err := natsstore.Fingerprint(root, ref)
+	if err != nil {
+		return withAdvice(err)
+	}
+	r.original = now
+	if done, err := imp.findEarlier(ref, now, r); done || err != nil {
+		return err
+	}
+	s, err := natsstore.OpenStream(root, ref, imp.keys)
+	if err != nil {
+		return withAdvice(err)
+	}
+	if imp.cluster != nil {
+		imp.cluster.Advance(s)
+	}
+	imp.showProgress(s, 0)
+	r.Consumers = len(s.Consumers)
+	cfg, replicas, err := imp.chooseConfig(s)
+	if err != nil {
+		return err
+	}
+	if replicas > 1 && (imp.cluster == nil || slices.Contains(imp.Alone, ref.Name)) {
+		r.Notes = append(r.Notes, fmt.Sprintf("it had %d replicas and has one now", replicas))
+	}
+	if err := imp.checkSubjects(ref, cfg); err != nil {
+		return err
+	}
+	c := &streamCopy{imp: imp, from: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountFolder(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
+	defer func() { r.Notes = append(r.Notes, s.Notes...) }()
+	if err := c.prepareFolder(now); err != nil {
+		return withAdvice(err)
+	}
+	if err := imp.checkRoom(s, c.mark.Copied); err != nil {
+		return c.giveUp(err)
+	}
+	if imp.DryRun {
+		return c.countMessages(r)
+	}
+	err = c.copyAndCompare()
+	if errors.Is(err, errDiffers) && c.resumed { // by what a power cut did to the earlier attempt
+		if err = layout.Clear(imp.FS, c.dir, importingName); err == nil {
+			c = &streamCopy{imp: imp, from: s, config: cfg, replicas: replicas, dir: c.dir}
+			err = c.prepareFolder(now)
+		}
+		if err == nil {
+			err = c.copyAndCompare()
+		}
+	}
+	if err != nil {
+		return c.giveUp(err)
+	}
+	st := c.result
+	r.Messages, r.Bytes = st.Messages, st.Bytes
+	if again, err := natsstore.Fingerprint(root, ref); err != nil || again != now {
+		return c.giveUp(errors.Join(errWritten, err))
+	}
+	return c.installCopy(now)
+}
+
+var (
+	errWritten = errors.New("a nats-server still writes to it: stop that one first")
+	errOwn     = errors.New("midge has a stream of that name already, which stays as it is")
+)
+
+// withAdvice adds what to do to an error about files that cannot be read or written.
+func withAdvice(err error) error {
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w: midge's user has to be allowed to read and write there", err)
+	case errors.Is(err, natsstore.ErrKey):
+		return fmt.Errorf("%w: the jetstream block needs the key that nats-server had, also as prev_key", err)
+	}
+	return err
+}
+
+// chooseConfig returns the configuration that the stream gets, that of the operator or its own, and how many copies
+// it had.
+func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, replicas int, err error) {
+	text, err := s.Config, s.ConfigErr
+	if named, ok := imp.Configs[s.Name]; ok {
+		text, err = named, nil
+	}
+	if err == nil {
+		cfg, replicas, err = readStream(text, s.Name)
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("%w: name a configuration with midge store import %s --config FILE", err, imp.Dir)
+	}
+	return cfg, replicas, nil
+}
+
+// checkRoom returns an error if the disk has no room for what is not copied yet.
+func (imp *importer) checkRoom(s *natsstore.Stream, copied int) error {
+	if imp.Free == nil {
+		return nil
+	}
+	blocks := int64(max(s.Blocks(), 1))
+	need := s.Bytes / blocks * (blocks - min(int64(copied), blocks)) / 10 * 11
+	if free := imp.Free(imp.Dir) - imp.planned; need > free {
+		const mib = 1 << 20
+		return fmt.Errorf("the disk has no room for a copy: it needs %.1f MiB, and %.1f MiB are left", float64(need)/mib, float64(max(free, 0))/mib)
+	}
+	if imp.DryRun {
+		imp.planned += need
+	}
+	return nil
+}
+
+// prepareFolder finds out where an earlier attempt has ended, and makes the folder.
+func (c *streamCopy) prepareFolder(original string) error {
+	c.mark = copyMark{Original: original, Began: time.Now().UTC()}
+	if c.imp.DryRun {
+		return nil
+	}
+	m, err := metafile.Read(c.imp.FS, c.dir, importingName)
+	if err == nil {
+		var mark copyMark
+		if json.Unmarshal(m.Data, &mark) == nil && mark.Original == original {
+			c.mark, c.resumed = mark, true
+			return nil
+		}
+	}
+	names, listErr := c.imp.FS.List(c.dir)
+	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.Hollow(c.imp.FS, c.dir, names)) {
+		return fmt.Errorf("there is something else in %s", c.dir)
+	}
+	if err := layout.Clear(c.imp.FS, c.dir, importingName); err != nil {
+		return err
+	}
+	if err := c.imp.FS.MkdirAll(c.dir); err != nil {
+		return err
+	}
+	if err := metafile.Write(c.imp.FS, c.dir, importingName, []byte("{}")); err != nil {
+		return errors.Join(err, layout.Clear(c.imp.FS, c.dir, importingName))
+	}
+	return nil
+}
+
+// giveUp removes the copy, unless it was only interrupted or this is a dry run.
+func (c *streamCopy) giveUp(err error) error {
+	if errors.Is(err, errStopped) || c.imp.DryRun {
+		return err
+	}
+	if vfs.NoRoom(err) {
+		err = fmt.Errorf("the disk has no room for a copy: %w", err)
+	}
+	return errors.Join(withAdvice(err), layout.Clear(c.imp.FS, c.dir, importingName))
+}
+
+// installCopy makes the copy a stream.
+func (c *streamCopy) installCopy(original string) error {
+	fs, ref := c.imp.FS, c.from.Ref
+	created := c.from.Created
+	if cl := c.imp.cluster; cl != nil && cl.Streams[ref] != nil {
+		created = cl.Streams[ref].Created
+	}
+	if created.IsZero() { // it was lost with the configuration
+		created = c.mark.Began
+	}
+	target, taken, err := c.imp.findPlace(ref)
+	if err == nil && taken {
+		err = errOwn
+	}
+	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: c.config}, Former: c.former}
+	if folder := path.Base(target); folder != ref.Name {
+		meta.Folder = folder
+	}
+	var text []byte
+	if err == nil {
+		text, err = json.Marshal(&meta)
+	}
+	if err == nil {
+		err = errors.Join(layout.NoteRunning(fs, c.imp.Dir), metafile.Write(fs, c.dir, layout.StreamFile, text))
+	}
+	if err != nil {
+		return c.giveUp(err)
+	}
+	if err := layout.Clear(fs, target); err != nil { // a crash may have left it, with nothing in it
+		return c.giveUp(err)
+	}
+	if err := fs.Rename(c.dir, target); err != nil {
+		return c.giveUp(err)
+	}
+	c.imp.present[ref.Account] = append(c.imp.present[ref.Account], c.config)
+	if err := fs.SyncDir(path.Dir(target)); err != nil {
+		return err
+	}
+	return c.imp.saveRecord(ref, original)
+}
+
+// countMessages reads the messages without copying them.
+func (c *streamCopy) countMessages(r *Result) error {
+	t, err := c.from.Count(func(done, total int) error {
+		c.imp.showProgress(c.from, 100*done/total)
+		if c.imp.stopped() {
+			return errStopped
+		}
+		return nil
+	})
+	r.Messages, r.Bytes = t.Messages, t.Bytes
+	return err
+}

@@ -1,0 +1,180 @@
+package migrate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/natsstore"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// importRecord is what is remembered of a stream that was taken over.
+type importRecord struct {
+	Account  string    `json:"account"`
+	Stream   string    `json:"stream"`
+	Time     time.Time `json:"time"`
+	Original string    `json:"original"` // its fingerprint
+}
+
+// accountFolder returns the folder of an account's streams, as the server finds it.
+func (imp *importer) accountFolder(name string) string {
+	dir := path.Join(imp.Dir, "jetstream")
+	names, _ := imp.FS.List(dir) // there may be none yet
+	return path.Join(dir, layout.AccountFolder(names, name))
+}
+
+// findRecord returns the import record of a stream, if any, and its file name. Streams whose names
+// differ only in case get separate records on every file system.
+func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name string, err error) {
+	dir, full := path.Join(imp.Dir, importedDir), ref.Account+"/"+ref.Name
+	for _, name = range []string{layout.FileName(full), layout.DistinctFileName(full)} {
+		m, err := metafile.Read(imp.FS, dir, name)
+		if errors.Is(err, vfs.ErrNotExist) {
+			return nil, name, nil
+		}
+		rec = new(importRecord)
+		if err == nil {
+			err = json.Unmarshal(m.Data, rec)
+		}
+		if err != nil {
+			return nil, name, fmt.Errorf("the note whether it was taken over before cannot be read: %w", err)
+		}
+		if rec.Account == ref.Account && rec.Stream == ref.Name {
+			return rec, name, nil
+		}
+	}
+	return nil, name, fmt.Errorf("the notes about %s are those of another stream", full)
+}
+
+// IsTaken reports whether midge has taken over a stream of the nats-server whose folder is dir.
+func IsTaken(disk vfs.FS, dir string, ref natsstore.Ref) bool {
+	rec, _, err := (&importer{Options: Options{FS: disk, Dir: dir}}).findRecord(ref)
+	return err == nil && rec != nil
+}
+
+// findEarlier reports whether a stream was taken over earlier, or is midge's own.
+func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) (bool, error) {
+	rec, _, err := imp.findRecord(ref)
+	if err != nil {
+		return false, err
+	}
+	again := slices.Contains(imp.Again, ref.Name)
+	if rec != nil && !again {
+		if renew, err := imp.settleWaiting(ref, rec.Original != original); renew || err != nil {
+			return false, err
+		}
+		if rec.Original != original {
+			r.Notes = append(r.Notes, imp.describeChange(ref.Name, rec.Time))
+		}
+		r.Before = true
+		return true, nil
+	}
+	target, taken, err := imp.findPlace(ref)
+	if err != nil || !taken {
+		return false, err
+	}
+	if _, err := metafile.Read(imp.FS, target, importingName); err != nil || again {
+		return false, errOwn
+	}
+	r.Before = true // and a crash came before the record was written
+	return true, imp.saveRecord(ref, original)
+}
+
+// describeChange returns the note for a stream whose original has changed since it was taken over.
+func (imp *importer) describeChange(stream string, taken time.Time) string {
+	return fmt.Sprintf("nats-server has written to it since midge took it over on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" takes it over anew", taken.Format(time.DateTime), imp.Dir, stream)
+}
+
+// findPlace finds the folder of a stream, or one that is free for it. taken reports
+// whether the stream is there.
+func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err error) {
+	parent := imp.accountFolder(ref.Account)
+	for i := range layout.MaxCandidates {
+		name := layout.Candidate(ref.Name, i)
+		if slices.ContainsFunc(layout.ReferenceDirs, func(other string) bool { return strings.EqualFold(name, other) }) {
+			continue
+		}
+		dir := path.Join(parent, name)
+		if names, err := imp.FS.List(dir); errors.Is(err, vfs.ErrNotExist) || err == nil && layout.Hollow(imp.FS, dir, names) {
+			return dir, false, nil
+		}
+		var meta layout.StreamMeta
+		if m, err := metafile.Read(imp.FS, dir, layout.StreamFile); err == nil && json.Unmarshal(m.Data, &meta) == nil && meta.Name == ref.Name {
+			return dir, true, nil
+		}
+	}
+	return "", false, fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, ref.Name)
+}
+
+// saveRecord notes that a stream was taken over.
+func (imp *importer) saveRecord(ref natsstore.Ref, original string) error {
+	if imp.DryRun {
+		return nil
+	}
+	text, err := json.Marshal(&importRecord{ref.Account, ref.Name, time.Now().UTC(), original})
+	if err != nil {
+		return err
+	}
+	_, name, err := imp.findRecord(ref)
+	if err != nil {
+		return err
+	}
+	dir := path.Join(imp.Dir, importedDir)
+	if err := imp.FS.MkdirAll(dir); err != nil {
+		return err
+	}
+	return metafile.Write(imp.FS, dir, name, text)
+}
+
+// checkSubjects returns an error if another stream of the account has one of the stream's subjects.
+func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) error {
+	others, err := imp.configs(ref.Account)
+	if err != nil {
+		return err
+	}
+	for _, other := range others {
+		for _, a := range other.Subjects {
+			for _, b := range cfg.Subjects {
+				if subject.Overlaps(a, b) {
+					return fmt.Errorf("midge's stream %q has its subject %q already", other.Name, a)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// configs returns the configurations of midge's streams in an account. They are read once:
+// with thousands of streams the files of all others would take longer than the copies.
+func (imp *importer) configs(account string) ([]*api.StreamConfig, error) {
+	if list, ok := imp.present[account]; ok {
+		return list, nil
+	}
+	dir := imp.accountFolder(account)
+	names, err := imp.FS.List(dir)
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		return nil, err
+	}
+	var list []*api.StreamConfig
+	for _, name := range names {
+		if strings.HasPrefix(name, ".") || layout.IsAside(name) {
+			continue
+		}
+		var other layout.StreamMeta
+		if m, err := metafile.Read(imp.FS, path.Join(dir, name), layout.StreamFile); err == nil && json.Unmarshal(m.Data, &other) == nil && other.Config != nil {
+			other.Config.Name = other.Name
+			list = append(list, other.Config)
+		}
+	}
+	imp.present[account] = list
+	return list, nil
+}

@@ -1,0 +1,86 @@
+package migrate
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Beginning instructs the server with the chosen copy of a stream to begin it.
+type Beginning struct {
+	Copy *MigratedReplica `json:"copy"`
+	// Servers are to have the stream, this one first.
+	Servers []string `json:"servers"`
+	// Consumers are all consumers of the stream, and Deleted the names of those that the former cluster
+	// had deleted. Both are empty if the chosen copy's consumers are already the newest.
+	Consumers []FormerConsumer `json:"consumers,omitempty"`
+	Deleted   []string         `json:"deleted,omitempty"`
+}
+
+// replicaConsumers are a stream's consumers as one server had them.
+type replicaConsumers struct {
+	Known bool             `json:"known"` // the files of the nats-server are still there
+	List  []FormerConsumer `json:"list,omitempty"`
+}
+
+// planBeginning works out how a stream begins. newest is the server with the newest list of the
+// former cluster.
+func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) {
+	b := &Beginning{Copy: &c.MigratedReplica, Servers: c.servers}
+	if len(c.servers) == 1 {
+		return b, nil
+	}
+	var own replicaConsumers
+	var others []FormerConsumer
+	var ids []string
+	for _, server := range c.servers {
+		var x replicaConsumers
+		if err := p.askServer(server, &regroupRequest{Consumers: &c.MigratedReplica}, &x); err != nil {
+			return nil, err
+		}
+		if server == c.holder {
+			own = x
+		} else {
+			others = append(others, x.List...)
+		}
+		for i := range x.List {
+			ids = append(ids, x.List[i].ID)
+		}
+	}
+	if !own.Known || len(ids) == 0 {
+		return b, nil
+	}
+	listed, err := p.findListed(newest, ids)
+	if err != nil {
+		return nil, err
+	}
+	list, deleted, same := compareConsumers(own.List, others, listed)
+	if !same {
+		b.Consumers, b.Deleted = list, deleted
+	}
+	return b, nil
+}
+
+// compareConsumers returns the newest version of each consumer, and the names of those that were
+// deleted. same reports whether own needs no change; in a tie own wins.
+func compareConsumers(own, others []FormerConsumer, listed map[string]bool) (newest []FormerConsumer, deleted []string, same bool) {
+	for _, x := range own {
+		if listed[x.ID] {
+			newest = append(newest, x)
+		} else {
+			deleted = append(deleted, x.Name)
+		}
+	}
+	same = len(deleted) == 0
+	for _, x := range others {
+		if !listed[x.ID] {
+			continue
+		}
+		i := slices.IndexFunc(newest, func(o FormerConsumer) bool { return o.ID == x.ID })
+		if i < 0 {
+			newest, same = append(newest, x), false
+		} else if b := &newest[i]; cmp.Or(cmp.Compare(x.Term, b.Term), cmp.Compare(x.Index, b.Index)) > 0 {
+			*b, same = x, false
+		}
+	}
+	return newest, deleted, same
+}

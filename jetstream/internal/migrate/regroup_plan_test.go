@@ -1,0 +1,83 @@
+package migrate
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// Of a stream with three copies two are enough, and the one with the newest log counts: a longer copy
+// may have what was never agreed on.
+func TestNewestLogIsChosen(t *testing.T) {
+	copyOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
+		return MigratedReplica{Account: "A", Stream: id, ID: id, Former: layout.Former{Replicas: replicas, Term: term, Index: index, Last: last}}
+	}
+	got := chooseCopies([]offer{
+		{Server: "N1", Copies: []MigratedReplica{copyOf("ORDERS", 3, 4, 90, 120), copyOf("ALONE", 3, 1, 5, 5)}},
+		{Server: "N2", Copies: []MigratedReplica{copyOf("ORDERS", 3, 5, 80, 100), copyOf("SINGLE", 1, 0, 0, 7)}},
+	})
+	if c := got["ORDERS"]; c.holder != "N2" || c.missing != 0 || !slices.Equal(c.servers, []string{"N2", "N1"}) {
+		t.Errorf("ORDERS begins with %+v", c)
+	}
+	if c := got["ALONE"]; c.missing != 1 {
+		t.Errorf("one of three copies is enough: %+v", c)
+	}
+	if c := got["SINGLE"]; c.holder != "N2" || c.missing != 0 {
+		t.Errorf("the only copy of SINGLE does not count: %+v", c)
+	}
+}
+
+// The list of more than half of the former servers is asked for before one is believed.
+func TestNewestListIsBelieved(t *testing.T) {
+	lists := []offer{{Server: "N1", Term: 2, Index: 50, Servers: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, Servers: 5}}
+	if server, missing := newestList(lists); server != "N3" || missing != 1 {
+		t.Errorf("that of %s, %d are missing", server, missing)
+	}
+	if server, missing := newestList(append(lists, offer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
+		t.Errorf("that of %s, %d are missing", server, missing)
+	}
+	if server, missing := newestList([]offer{{Server: "N1"}}); server != "" || missing != 0 {
+		t.Errorf("without any list: that of %q, %d are missing", server, missing)
+	}
+}
+
+// Of each consumer the newest position counts, whoever has it, and one that was deleted does not come back.
+func TestNewestConsumersCount(t *testing.T) {
+	of := func(id, name string, term, index uint64) FormerConsumer {
+		return FormerConsumer{ID: id, Name: name, Term: term, Index: index}
+	}
+	own := []FormerConsumer{of("1", "OLDER", 1, 90), of("2", "NEWER", 2, 20), of("3", "GONE", 1, 5), of("4", "AGAIN", 1, 5)}
+	others := []FormerConsumer{of("1", "OLDER", 1, 91), of("2", "NEWER", 1, 90), of("3", "GONE", 1, 5), of("5", "AGAIN", 1, 1), of("6", "SINGLE", 0, 0), of("1", "OLDER", 2, 3)}
+	newest, deleted, same := compareConsumers(own, others, map[string]bool{"1": true, "2": true, "5": true, "6": true})
+	if same || !slices.Equal(deleted, []string{"GONE", "AGAIN"}) {
+		t.Errorf("deleted were %q", deleted)
+	}
+	var got []string
+	for _, x := range newest {
+		got = append(got, fmt.Sprint(x.ID, " ", x.Name, " ", x.Term, " ", x.Index))
+	}
+	if !slices.Equal(got, []string{"1 OLDER 2 3", "2 NEWER 2 20", "5 AGAIN 1 1", "6 SINGLE 0 0"}) {
+		t.Errorf("the newest are %q", got)
+	}
+	if _, _, same := compareConsumers(own[:2], own, map[string]bool{"1": true, "2": true}); !same {
+		t.Error("a server with the newest of all gets them again")
+	}
+}
+
+// A copy whose files have lost messages gives way to one with more, but not to one that is far behind.
+func TestDamagedCopyGivesWay(t *testing.T) {
+	on := func(server string, index, last, missing uint64) offer {
+		return offer{Server: server, Copies: []MigratedReplica{{ID: "S", Former: layout.Former{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
+	}
+	for want, offers := range map[string][]offer{
+		"as new":  {on("damaged", 90, 90, 1), on("as new", 90, 90, 0)},
+		"older":   {on("damaged", 90, 90, 30), on("older", 88, 88, 0), on("far behind", 5, 5, 0)},
+		"damaged": {on("damaged", 90, 90, 30), on("far behind", 5, 5, 0)},
+	} {
+		if got := chooseCopies(offers)["S"].holder; got != want {
+			t.Errorf("the copy %q is chosen, want %q", got, want)
+		}
+	}
+}

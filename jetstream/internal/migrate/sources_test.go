@@ -1,0 +1,43 @@
+package migrate
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/natsstore"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// A source goes on where nats-server was with it, whatever that has called it: what was
+// copied does not come twice, and nothing is left out.
+func TestSourcesGoOnWhereTheyWere(t *testing.T) {
+	external := &api.ExternalStream{APIPrefix: "$JS.hub.API"}
+	transforms := []api.SubjectTransform{{Source: "t.b", Destination: "x.b"}, {Source: "t.c", Destination: "x.c"}}
+	for _, c := range []struct {
+		headers []string
+		noted   []natsstore.Source
+		source  api.StreamSource
+		want    uint64
+	}{
+		{[]string{"S 3", "S 5"}, nil, api.StreamSource{Name: "S"}, 5},
+		{[]string{"S 3", "S 5"}, nil, api.StreamSource{Name: "T"}, 0},
+		{[]string{"S 9 a >", "S 5 b >"}, nil, api.StreamSource{Name: "S", FilterSubject: "b"}, 5},
+		{[]string{"S 3", "S 5 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S"}, 5},
+		{[]string{"S 90 > > a AbCdEfGh", "S 5 > > a another1"}, nil, api.StreamSource{Name: "S"}, 5}, // it was made anew
+		{[]string{"S 7 t.b\ft.c x.b\fx.c t.b AbCdEfGh"}, nil, api.StreamSource{Name: "S", SubjectTransforms: transforms}, 7},
+		{[]string{"S:hub12345 7 > > a AbCdEfGh", "S 4 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S", External: external}, 7},
+		{nil, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 8},
+		{[]string{"S 6 > > a AbCdEfGh"}, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 8},
+		{[]string{"", "", "S 9 > > a AbCdEfGh"}, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 9},
+	} {
+		var p sourcePositions
+		p.addSaved(&natsstore.Stream{Sources: c.noted, SourcesUntil: 3})
+		for i, h := range c.headers {
+			p.noteMessage(&store.Record{Seq: uint64(i) + 1, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Stream-Source: %s\r\n\r\n", h)})
+		}
+		if at := p.state(&c.source).Delivered.Stream; at != c.want {
+			t.Errorf("%q, %v: %+v goes on behind %d, want %d", c.headers, c.noted, c.source, at, c.want)
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package migrate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/natsstore"
+)
+
+// Startup takes streams over when a server starts, before it serves any.
+type Startup struct {
+	broker  *core.Broker
+	options Options
+	text    atomic.Pointer[string]              // how far it is, nil if there is nothing to do
+	left    atomic.Pointer[[]api.HealthProblem] // streams that stay where they are
+
+	former     sync.Once          // makes the fields below, for Consumers
+	cluster    *natsstore.Cluster // that the server belonged to
+	clusterErr error
+}
+
+// NewStartup makes the takeover of a server.
+func NewStartup(b *core.Broker, o Options) *Startup { return &Startup{broker: b, options: o} }
+
+// Progress returns how far the work is, "" if there is none.
+func (s *Startup) Progress() string {
+	if text := s.text.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+// HealthProblems returns the streams that are not taken over, and why.
+func (s *Startup) HealthProblems() []api.HealthProblem {
+	if left := s.left.Load(); left != nil {
+		return *left
+	}
+	return nil
+}
+
+// Run takes over what there is and logs what stays where it is. It ends early when the
+// server stops, or stands by for another one, and reports whether it came to the end.
+func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
+	log, logged := s.broker.Log(), time.Time{}
+	o := s.options
+	o.Stop, o.standBy = stop, standBy
+	o.Progress = func(text string) {
+		text = "JetStream is " + text
+		if s.text.Swap(&text) == nil {
+			log.Noticef("JetStream has found streams of a nats-server and takes them over; the originals stay as they are")
+		}
+		if time.Since(logged) > logInterval {
+			logged = time.Now()
+			log.Noticef("%s", text)
+		}
+	}
+	list, err := Import(o)
+	s.text.Store(nil)
+	stopped := false
+	var left []api.HealthProblem
+	if err != nil {
+		text := fmt.Sprintf("taking over what a nats-server has stored: %v", err)
+		log.Errorf("JetStream: %s", text)
+		left = append(left, api.HealthProblem{Type: "JETSTREAM", Text: text, Notice: true})
+	}
+	var taken []Result
+	for i := range list {
+		r := &list[i]
+		s.logResult(r)
+		if r.Done && !r.Before {
+			taken = append(taken, *r)
+		}
+		if r.Err != nil {
+			left = append(left, api.HealthProblem{
+				Type: "STREAM", Account: r.Account, Stream: r.Stream, Text: fmt.Sprintf("stream of a nats-server that is not taken over: %v", r.Err), Notice: true,
+			})
+		}
+		stopped = stopped || errors.Is(r.Err, errStopped)
+	}
+	s.left.Store(&left)
+	if len(taken) > 0 {
+		s.broker.Go("jetstream originals", func() { s.watchOriginals(taken, stop) })
+	}
+	return !stopped
+}
+
+// The first pause between checks of the originals, and the bound on the pauses, which double.
+const (
+	firstLook = 15 * time.Second
+	lastLook  = time.Hour
+)
+
+// watchOriginals reports when a nats-server still writes to streams that were taken over. A server
+// on another machine, or on macOS, cannot be detected earlier.
+func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
+	root, _ := s.options.originals()
+	for wait := firstLook; wait < lastLook && len(taken) > 0; wait *= 2 {
+		select {
+		case <-stop:
+			return
+		case <-time.After(wait):
+		}
+		taken = slices.DeleteFunc(taken, func(r Result) bool {
+			ref := natsstore.Ref{Account: r.Account, Name: r.Stream}
+			if now, err := natsstore.Fingerprint(root, ref); err != nil || now == r.original || natsstore.NewestBlock(root, ref) == "" {
+				return false
+			}
+			text := "a nats-server still writes to the original of this stream, and midge does not have that: stop that server"
+			s.broker.Log().Errorf("JetStream stream '%s > %s': %s", r.Account, r.Stream, text)
+			left := append(slices.Clone(s.HealthProblems()), api.HealthProblem{Type: "STREAM", Account: r.Account, Stream: r.Stream, Text: text, Notice: true})
+			s.left.Store(&left)
+			return true
+		})
+	}
+}
+
+// logInterval is how often the log shows how far the work is.
+const logInterval = 5 * time.Second
+
+// logResult logs what became of one stream.
+func (s *Startup) logResult(r *Result) {
+	log := s.broker.Log()
+	switch {
+	case errors.Is(r.Err, errStopped):
+		log.Noticef("JetStream stream '%s > %s' of nats-server: %v", r.Account, r.Stream, r.Err)
+	case r.Err != nil:
+		log.Errorf("JetStream stream '%s > %s' of nats-server stays where it is and is not served: %v. \"midge store import %s --dry-run\" says more",
+			r.Account, r.Stream, r.Err, s.options.Dir)
+	case !r.Before:
+		log.Noticef("JetStream stream '%s > %s' was taken over from nats-server: %d messages, %d consumers. The original stays; what is written from now on is only here",
+			r.Account, r.Stream, r.Messages, r.Consumers)
+	}
+	for _, n := range r.Notes {
+		log.Warnf("JetStream stream '%s > %s' of nats-server: %s", r.Account, r.Stream, n)
+	}
+}

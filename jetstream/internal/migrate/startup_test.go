@@ -1,0 +1,78 @@
+package migrate
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/natsstore"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// A nats-server that nobody saw, and that goes on writing to what was taken over, is reported
+// in the log and by monitoring. Originals that were removed are no news.
+func TestWritesToOriginalsAreReported(t *testing.T) {
+	root := original()
+	before, err := natsstore.Fingerprint(root, natsstore.Ref{Account: "A", Name: "ORDERS"})
+	must(t, err)
+	var log testutil.Log
+	s := NewStartup(core.New(new(group.Group), &log), Options{Originals: root})
+	taken := []Result{{Account: "A", Stream: "ORDERS", original: before}, {Account: "A", Stream: "REMOVED", original: before}}
+	delete(root, "A/streams/ORDERS/msgs/20.blk")
+	synctest.Test(t, func(*testing.T) { s.watchOriginals(taken, nil) })
+	lines := log.Lines()
+	if left := s.HealthProblems(); len(left) != 1 || left[0].Stream != "ORDERS" || len(lines) != 1 || !strings.Contains(lines[0], "a nats-server still writes") {
+		t.Errorf("monitoring shows %+v, the log %q", left, lines)
+	}
+}
+
+// lockedFolder is one that another user may read only.
+type lockedFolder struct{}
+
+func (lockedFolder) Open(name string) (fs.File, error) {
+	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
+}
+
+// A nats-server's folder that midge's user may not read is named in the log and by
+// monitoring: nobody is to believe that there was nothing in it.
+func TestFolderOfAnotherUserIsReported(t *testing.T) {
+	var log testutil.Log
+	disk := vfs.NewMem()
+	must(t, disk.MkdirAll("/data"))
+	s := NewStartup(core.New(new(group.Group), &log), Options{FS: disk, Dir: "/data", Originals: lockedFolder{}})
+	if !s.Run(nil, nil) {
+		t.Error("the server does not start")
+	}
+	const remedy = "has to be allowed to read"
+	if left := s.HealthProblems(); len(left) != 1 || !left[0].Notice || !strings.Contains(left[0].Text, remedy) || !strings.Contains(strings.Join(log.Lines(), "\n"), remedy) {
+		t.Errorf("monitoring shows %+v, the log %q", left, log.Lines())
+	}
+}
+
+// Errors name the whole path, also below a folder's folder.
+func TestErrorsNameTheWholePath(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.MkdirAll(filepath.Join(dir, "A", "streams"), 0o700))
+	streams, err := fs.Sub(diskFolder{dir}, "A/streams")
+	must(t, err)
+	want := filepath.Join(dir, "A/streams/ORDERS")
+	if _, err := streams.Open("ORDERS"); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("open: %v, want %s", err, want)
+	}
+	if _, err := fs.Stat(streams, "ORDERS"); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("stat: %v, want %s", err, want)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,275 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+
+	etcdraft "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// Want sets which servers should have a copy. It is called on every copy, and the leader makes the
+// changes one at a time: a new server joins as a learner, and once all wanted servers have caught
+// up, a single change promotes them and removes the others. So the number of copies never drops
+// along the way, and a majority of both the old and the new members agrees to the change.
+//
+// A group that has fewer voters than wanted does not wait for a server that is unreachable or whose
+// learner is silent: it promotes those that have caught up, and removes nobody.
+//
+// A server whose disk has changed counts as a new server, and its former member is removed.
+func (g *Group) Want(servers []string) {
+	if slices.Equal(g.wanted, servers) {
+		return
+	}
+	g.wanted = slices.Clone(servers)
+	g.wake()
+	g.scheduleWork()
+}
+
+// isGrowing reports whether the group has fewer members than wanted, or still has learners.
+func (g *Group) isGrowing() bool {
+	return len(g.members.list) < len(g.wanted) || g.members.countVoters() < len(g.members.list)
+}
+
+// changeNextMember takes the next step towards the servers that are wanted.
+func (g *Group) changeNextMember() {
+	if len(g.wanted) == 0 || g.members.isJoint() || g.applied < g.changeIndex || g.successor != 0 || !g.membersKnowChange() {
+		return
+	}
+	if g.changeNextObserver() {
+		return
+	}
+	var wanted []uint64
+	var promote, remove []uint64
+	absent := false // a wanted server is no voter yet, and does not respond
+	for _, server := range g.wanted {
+		disk, here := g.host.diskOf(server)
+		m := g.members.findOnDisk(server, disk)
+		switch {
+		case m != nil:
+		case here:
+			g.addLearner(Member{ID: g.members.highestID + 1, Server: server, Disk: disk})
+			return
+		default: // it may come back as the same member
+			i := slices.IndexFunc(g.members.list, func(x Member) bool { return x.Server == server })
+			if i < 0 {
+				absent = true
+				continue
+			}
+			m = &g.members.list[i]
+		}
+		wanted = append(wanted, m.ID)
+		switch {
+		case m.Role&Learner == 0:
+		case g.isSilent(m):
+			absent = true
+		case !g.hasLearned(m.ID):
+			return // it is still learning
+		default:
+			promote = append(promote, m.ID)
+		}
+	}
+	if absent { // remove nobody until all are present, but promote learners if the group lacks voters
+		if len(promote) > 0 && g.members.countVoters() < len(g.wanted) {
+			g.proposeVoters(promote, nil)
+		}
+		return
+	}
+	g.learnerHeard = nil
+	for _, m := range g.members.list {
+		if !slices.Contains(wanted, m.ID) && m.ID != g.id && !g.isObserver(&m) {
+			remove = append(remove, m.ID)
+		}
+	}
+	switch {
+	case len(promote)+len(remove) > 0:
+		g.proposeVoters(promote, remove)
+	case !slices.Contains(wanted, g.id): // the next leader removes this member
+		if r, ok := g.machine.(Resigner); ok {
+			r.Resign()
+		} else {
+			_ = g.HandOver("")
+		}
+	}
+}
+
+// leaveJointMembers ends a change of members that is half done. The library does that by itself when it
+// applies an entry, but not during a hand-over; if that fails, an idle group applies nothing more.
+func (g *Group) leaveJointMembers() {
+	if g.members.isJoint() && g.applied == g.last && g.handOverTicks == 0 {
+		g.proposeChange(&pb.ConfChangeV2{})
+	}
+}
+
+// membersKnowChange reports whether all reachable members have the last membership change in their
+// logs. Until then another change, or a lost disk, might leave no member that can be elected.
+func (g *Group) membersKnowChange() bool {
+	at := g.log.Base().Index
+	if n := len(g.changes); n > 0 {
+		at = g.changes[n-1].index
+	}
+	return !slices.ContainsFunc(g.members.list, func(m Member) bool {
+		return m.Role&Learner == 0 && g.host.reaches(&m) && g.matchOf(m.ID) < at
+	})
+}
+
+// matchOf returns the highest log index that a member is known to have.
+func (g *Group) matchOf(id uint64) (index uint64) {
+	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
+		if other == id {
+			index = pr.Match
+		}
+	})
+	return index
+}
+
+// hasLearned reports whether a learner has nearly caught up and is receiving new entries as they come.
+func (g *Group) hasLearned(id uint64) (ok bool) {
+	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
+		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxAhead/4 >= g.last
+	})
+	return ok
+}
+
+// silentTicks is how long a learner may be silent before others are promoted without it. Its server
+// may be up all the same, and unable to open its machine.
+const silentTicks = 10
+
+// isSilent reports whether a learner is unreachable, or has sent nothing for silentTicks. The first
+// call starts its clock.
+func (g *Group) isSilent(m *Member) bool {
+	if _, known := g.learnerHeard[m.ID]; !known {
+		g.noteLearner(m.ID)
+	}
+	return !g.host.reaches(m) || g.host.ticks-g.learnerHeard[m.ID] >= silentTicks
+}
+
+// noteLearner records that a learner was heard just now.
+func (g *Group) noteLearner(id uint64) {
+	if g.learnerHeard == nil {
+		g.learnerHeard = make(map[uint64]int)
+	}
+	g.learnerHeard[id] = g.host.ticks
+}
+
+// addLearner proposes to add a member as a learner.
+func (g *Group) addLearner(m Member) {
+	added := members{highestID: m.ID, list: []Member{m}}
+	g.proposeChange(&pb.ConfChangeV2{
+		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: &m.ID}},
+		Context: appendMembers(nil, &added),
+	})
+}
+
+// proposeVoters proposes to promote some members and to remove others, in one change.
+func (g *Group) proposeVoters(promote, remove []uint64) {
+	c := &pb.ConfChangeV2{}
+	for _, id := range promote {
+		c.Changes = append(c.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeAddNode.Enum(), NodeId: &id})
+	}
+	for _, id := range remove {
+		c.Changes = append(c.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &id})
+	}
+	g.proposeChange(c)
+}
+
+func (g *Group) proposeChange(c *pb.ConfChangeV2) {
+	g.callLibrary(func() error { return g.node.ProposeConfChange(c) })
+	g.processReady()
+	g.changeIndex = g.last // or an empty entry, if the library has refused it
+}
+
+// applyChange applies a committed change of members.
+func (g *Group) applyChange(e *pb.Entry) error {
+	var c pb.ConfChangeV2
+	if err := proto.Unmarshal(e.GetData(), &c); err != nil {
+		return fmt.Errorf("change of members: %w", err)
+	}
+	var added members
+	if len(c.GetContext()) > 0 {
+		var err error
+		if added, err = readMembers(&store.Varints{Rest: c.GetContext()}); err != nil {
+			return err
+		}
+	}
+	var now *pb.ConfState
+	if added.rescued > 0 {
+		now = g.applyRescue(added.rescued)
+	} else {
+		g.callLibrary(func() error {
+			now = g.node.ApplyConfChange(&c)
+			return nil
+		})
+	}
+	if g.err != nil {
+		return nil
+	}
+	m, err := g.members.withChange(now, &added)
+	if err != nil {
+		return err
+	}
+	g.members = m
+	g.changes = append(g.changes, change{e.GetIndex(), m})
+	g.host.addPeers(&m)
+	if m.find(g.id) == nil && g.id <= m.highestID { // a higher ID is yet to be added
+		g.end(ErrRemoved)
+		return nil
+	}
+	// The library derives the members from the entries it knows to be committed. After a restart those
+	// must include this change: the removed members may no longer be there to ask.
+	g.saved.commit = max(g.saved.commit, e.GetIndex())
+	g.log.SetState(appendSaved(nil, &g.saved))
+	return g.log.Append(nil)
+}
+
+// membersAt returns the members as of an entry that the log has.
+func (g *Group) membersAt(index uint64) members {
+	m := g.saved.members
+	for _, c := range g.changes {
+		if c.index <= index {
+			m = c.members
+		}
+	}
+	return m
+}
+
+// HandOver transfers leadership to the named server or, if server is empty, to the one with the
+// longest log. The group stops accepting proposals and waits until all its entries are committed
+// before the transfer, so nothing is rolled back.
+func (g *Group) HandOver(server string) error {
+	if !g.leads {
+		return ErrNotLeader
+	}
+	best := uint64(0)
+	for i := range g.members.list {
+		m := &g.members.list[i]
+		if m.ID == g.id || m.Role&Voter == 0 || !g.host.reaches(m) || server != "" && m.Server != server {
+			continue
+		}
+		if best == 0 || g.matchOf(m.ID) > g.matchOf(best) {
+			best = m.ID
+		}
+	}
+	if best == 0 {
+		return fmt.Errorf("group %s: no server to hand over to", g.name)
+	}
+	g.wake()
+	g.successor, g.handOverTicks = best, 2*electionTicks
+	g.scheduleWork()
+	g.handOverWhenIdle()
+	return nil
+}
+
+// handOverWhenIdle transfers leadership once no proposal is outstanding.
+func (g *Group) handOverWhenIdle() {
+	if g.successor != 0 && g.leads && len(g.ahead) == 0 {
+		g.callLibrary(func() error {
+			g.node.TransferLeader(g.successor)
+			return nil
+		})
+	}
+}

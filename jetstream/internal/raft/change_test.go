@@ -1,0 +1,110 @@
+package raft
+
+import (
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A group is to move from N3 to N4, which is heard and gets nothing. N3 stays as long as that lasts, so the group
+// can still lose a server. [JC-38]
+func TestOldCopyStaysUntilTheNewOneHasAll(t *testing.T) {
+	w := newCluster(t)
+	w.pass(t, "at rest", w.settled)
+	leader := w.leader(0)
+	w.pass(t, "known to N4", func() bool { _, ok := leader.host.diskOf("N4"); return ok })
+	w.cut[0][3] = true
+	w.wants[0] = []string{"N1", "N2", "N4"}
+	ticks := 0
+	w.pass(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
+	if members := leader.host.Group(groupName(0)).Members(); len(members) != 4 {
+		t.Errorf("while N4 has nothing the members are %v", members)
+	}
+	w.stop(w.servers[1], false)
+	if err := w.propose(leader, 0); err != nil {
+		t.Fatal(err)
+	}
+	if w.exchange(t); w.stats.acked != 1 {
+		t.Fatal("without N2 nothing is acknowledged")
+	}
+	w.cut[0][3] = false
+	if err := w.start(1); err != nil {
+		t.Fatal(err)
+	}
+	w.pass(t, "moved", w.settled)
+}
+
+// A group of one is to be three, and one of the new servers is heard and never responds. The other one becomes a
+// voter without it, whichever comes first, and the silent one follows when it responds.
+func TestGrowthPassesASilentLearner(t *testing.T) {
+	for silent := 1; silent <= 2; silent++ {
+		w := newCluster(t)
+		w.wants[0] = []string{"N1"}
+		w.pass(t, "alone", w.settled)
+		g := w.servers[0].host.Group(groupName(0))
+		w.cut[0][silent] = true
+		w.wants[0] = []string{"N1", "N2", "N3"}
+		ticks := w.pass(t, "two voters", func() bool { return g.members.countVoters() == 2 && !g.members.isJoint() })
+		if ticks > 2*silentTicks {
+			t.Errorf("with N%d silent it took %d ticks", silent+1, ticks)
+		}
+		if err := w.propose(w.servers[0], 0); err != nil {
+			t.Fatal(err)
+		}
+		if w.exchange(t); w.stats.acked != 1 {
+			t.Fatalf("with N%d silent nothing is acknowledged:%s", silent+1, w)
+		}
+		w.cut[0][silent] = false
+		w.pass(t, "three voters", func() bool { return w.settled() && g.members.countVoters() == 3 })
+	}
+}
+
+// A group of three is to be one, and its leader is cut off in the middle of that change. It is a majority of the
+// new members and not of the old ones: it acknowledges nothing before it hears them again.
+func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
+	w := newCluster(t)
+	w.pass(t, "at rest", w.settled)
+	leader := w.leader(0)
+	g := leader.host.Group(groupName(0))
+	before := g.Members()
+	w.wants[0] = []string{leader.name}
+	w.tell()
+	leader.host.Tick()
+	for round := 0; slices.Equal(g.Members(), before); round++ {
+		if round == 10 {
+			t.Fatalf("the change does not begin:%s", w)
+		}
+		w.deliverOnce(t)
+	}
+	w.forgetFrames(leader)
+	for i := range w.servers {
+		w.cut[0][i], w.cut[i][0] = true, true
+	}
+	if err := w.propose(leader, 0); err != nil {
+		t.Fatal(err)
+	}
+	if w.exchange(t); w.stats.acked != 0 {
+		t.Fatalf("the leader has acknowledged an entry alone, with the members %v", g.Members())
+	}
+	w.cut = [simServers][simServers]bool{}
+	w.pass(t, "acknowledged", func() bool { return w.stats.acked == 1 && len(g.Members()) == 1 })
+}
+
+// A server was removed from a group, and its log is gone. A leader that has not heard of that speaks to the member
+// that it was. It does not become that member again: without its log it would vote for anybody.
+func TestRemovedMemberIgnoresItsOldNumber(t *testing.T) {
+	w := newCluster(t)
+	w.pass(t, "at rest", w.settled)
+	leader, removed := w.leader(0), w.servers[2]
+	g, id := leader.host.Group(groupName(0)), removed.host.Group(groupName(0)).id
+	w.wants[0] = []string{"N1", "N2", "N4"}
+	w.pass(t, "moved", w.settled)
+	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(g.term)}
+	leader.host.send(leader.host.peer(removed.name), &part{kind: partMessage, group: g.name, to: id, from: g.id, message: heartbeat})
+	w.cut[2][0] = true // so that the leader cannot tell it again
+	w.exchange(t)
+	if back := removed.host.Group(g.name); back != nil {
+		t.Errorf("member %d is back", back.id)
+	}
+}

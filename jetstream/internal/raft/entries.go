@@ -1,0 +1,314 @@
+package raft
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	etcdraft "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+)
+
+// A leader is at most this far ahead of what has been agreed on.
+const (
+	maxAhead      = 64
+	maxAheadBytes = 8 << 20
+)
+
+// Errors of Propose.
+var (
+	// ErrNotLeader means that this server does not lead the group, or not yet.
+	ErrNotLeader = errors.New("not the leader of the group")
+	// ErrAhead means that too many entries are not agreed on yet: try again after a Release.
+	ErrAhead = errors.New("too much is not agreed on yet")
+	// ErrHandingOver means that the leader is about to hand over.
+	ErrHandingOver = errors.New("the leader of the group is handing over")
+)
+
+// Propose calls entry with the next index and appends the result to the log, unless it is nil. The
+// machine must have applied the entry by the time entry returns. It later gets Release if the entry
+// is agreed on, or Follow if it is not.
+func (g *Group) Propose(entry func(index uint64) []byte) error {
+	g.processReady() // the library may add entries of its own
+	switch {
+	case !g.leads:
+		return ErrNotLeader
+	case g.successor != 0 || g.node.BasicStatus().LeadTransferee != etcdraft.None:
+		return ErrHandingOver
+	case len(g.ahead) >= maxAhead || g.aheadBytes >= maxAheadBytes:
+		return ErrAhead
+	}
+	g.wake()
+	index := g.last + 1
+	data := entry(index)
+	if data == nil {
+		return nil
+	}
+	g.ahead = append(g.ahead, len(data))
+	g.aheadBytes += len(data)
+	if len(data) == 0 || len(data) > MaxEntryBytes {
+		g.end(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
+		return g.err
+	}
+	g.callLibrary(func() error { return g.node.Propose(data) })
+	g.processReady()
+	if g.leads && g.last != index {
+		g.end(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.last))
+	}
+	return g.err
+}
+
+// processReady handles everything that the library has ready: writes, committed entries and messages.
+func (g *Group) processReady() {
+	for g.err == nil && g.node.HasReady() {
+		var ready etcdraft.Ready
+		g.callLibrary(func() error {
+			ready = g.node.Ready()
+			return nil
+		})
+		g.noteLeader()
+		g.noteConfirmed(ready.ReadStates)
+		if n := len(ready.Entries); n > 0 {
+			g.last, g.idle = ready.Entries[n-1].GetIndex(), 0
+		}
+		for _, m := range ready.Messages {
+			switch {
+			case g.err != nil:
+				return
+			case m.GetTo() == etcdraft.LocalAppendThread:
+				g.writeLog(m)
+			case m.GetTo() == etcdraft.LocalApplyThread:
+				g.applyCommitted(m)
+			default:
+				g.send(m)
+			}
+		}
+		g.handOverWhenIdle()
+	}
+}
+
+// noteLeader reports a change of leader to the machine, before the machine gets any entry from the
+// new leader.
+func (g *Group) noteLeader() {
+	st := g.node.BasicStatus()
+	if g.doubt != nil && st.RaftState == etcdraft.StateLeader {
+		g.endDoubt() // enough others have said that they have no more
+	}
+	if g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == g.term {
+		return
+	}
+	leader := ""
+	if m := g.members.find(st.Lead); m != nil && st.Lead != g.id {
+		leader = m.Server
+	}
+	if g.leads || leader != g.leader {
+		g.leads, g.leader, g.leaderSince, g.ahead, g.aheadBytes, g.successor, g.handOverTicks = false, leader, g.host.ticks, nil, 0, 0, 0
+		g.answered = g.asked
+		g.changeIndex = 0 // another leader may have replaced that entry
+		g.machine.Follow(leader)
+	}
+}
+
+// writeLog puts entries, votes and an installed state into the log. The library's replies about
+// them are sent when they are durable.
+func (g *Group) writeLog(m *pb.Message) {
+	h := g.host
+	needed := len(m.GetEntries()) > 0 || m.GetSnapshot() != nil
+	unsynced := m.GetSnapshot() == nil
+	if m.Term != nil {
+		voted := m.GetTerm() != g.saved.term || m.GetVote() != g.saved.vote
+		needed, unsynced = needed || voted, unsynced && !voted
+		g.saved.term, g.saved.vote, g.saved.commit = m.GetTerm(), m.GetVote(), m.GetCommit()
+	}
+	var err error
+	if m.GetSnapshot() != nil {
+		err = g.replaceLog(m.GetSnapshot())
+	}
+	if needed {
+		entries := make([]journal.Entry, len(m.GetEntries()))
+		for i, e := range m.GetEntries() {
+			if entries[i] = fromRaft(e); e.GetType() != pb.EntryNormal {
+				g.memberChange = e.GetIndex()
+			}
+		}
+		g.log.SetState(appendSaved(nil, &g.saved))
+		if unsynced && g.isUnsynced(m.GetEntries()) {
+			err = errors.Join(err, g.log.AppendUnsynced(entries))
+		} else {
+			err = errors.Join(err, g.log.Append(entries))
+		}
+		g.writes = h.staged
+		h.staged.groups = append(h.staged.groups, g)
+	}
+	if err != nil {
+		g.end(fmt.Errorf("group %s: %w", g.name, err))
+		return
+	}
+	for _, r := range m.GetResponses() {
+		if g.writes == nil {
+			g.passReply(r)
+		} else {
+			g.writes.replies = append(g.writes.replies, reply{g, r})
+		}
+	}
+}
+
+// passReply passes on a reply of the library that had to wait: to another member, or to the library
+// itself.
+func (g *Group) passReply(m *pb.Message) {
+	if g.err != nil {
+		return
+	}
+	if m.GetTo() == g.id {
+		g.step(m)
+		return
+	}
+	g.send(m)
+}
+
+func (g *Group) step(m *pb.Message) {
+	if m.GetType() == pb.MsgApp {
+		g.announced = m.GetCommit()
+	}
+	g.callLibrary(func() error {
+		_ = g.node.Step(m) // a message that it refuses counts as lost
+		return nil
+	})
+	g.scheduleWork()
+}
+
+// applyCommitted applies the entries that were agreed on.
+func (g *Group) applyCommitted(m *pb.Message) {
+	if g.catchUp.needed {
+		g.waiting = append(g.waiting, m)
+		return
+	}
+	for _, e := range m.GetEntries() {
+		g.applied = e.GetIndex()
+		err := g.applyEntry(e)
+		if err != nil {
+			g.end(fmt.Errorf("group %s, entry %d: %w", g.name, e.GetIndex(), err))
+		}
+		if g.err != nil {
+			return
+		}
+	}
+	if len(g.ahead) == 0 {
+		g.answerStateRequests()
+	}
+	for _, r := range m.GetResponses() {
+		g.step(r)
+	}
+}
+
+func (g *Group) applyEntry(e *pb.Entry) error {
+	if e.GetType() != pb.EntryNormal {
+		return g.applyChange(e)
+	}
+	index := e.GetIndex()
+	switch {
+	case len(e.GetData()) == 0:
+		// The first entry of a leader: it has everything that was agreed on before.
+		st := g.node.BasicStatus()
+		if !g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == e.GetTerm() {
+			g.leads, g.term, g.leader, g.leaderSince = true, e.GetTerm(), g.host.opt.Server, g.host.ticks
+			g.machine.Lead(g.term)
+		}
+		return nil
+	case g.leads && e.GetTerm() == g.term:
+		if len(g.ahead) == 0 {
+			return errors.New("it is not the leader's own")
+		}
+		g.aheadBytes -= g.ahead[0]
+		g.ahead = g.ahead[1:]
+		g.installed = index
+		return g.machine.Release(index)
+	case index <= g.installed:
+		if r, ok := g.machine.(Recaller); ok {
+			return r.Recall(index, e.GetData())
+		}
+		return nil
+	}
+	g.installed = index
+	return g.machine.Redo(index, e.GetData())
+}
+
+// send sends a message to another member.
+func (g *Group) send(m *pb.Message) {
+	p := g.findPeer(m.GetTo())
+	if p == nil {
+		return
+	}
+	if m.GetType() == pb.MsgSnap {
+		first := g.log.Base().Index + 1
+		m = &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Index: &first}
+	}
+	x := &part{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
+	if m.GetType() == pb.MsgApp && len(m.GetEntries()) == 0 && !g.mustSendCommit(m) {
+		g.host.sendLater(p, x)
+		return
+	}
+	if m.GetType() == pb.MsgAppResp && !m.GetReject() {
+		if d := g.doubt; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.enough {
+			g.endDoubt()
+		}
+		// The library also confirms messages that only carry the commit index. Nobody waits for those replies.
+		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
+		if at.Term == g.confirmed.Term && at.Index <= g.confirmed.Index {
+			g.host.sendLater(p, x)
+			return
+		}
+		g.confirmed = at
+	}
+	g.host.send(p, x)
+}
+
+// mustSendCommit reports whether a message without entries, which only carries the commit index,
+// must be sent at once: because the copy serves reads, because the members have changed, or because
+// the message probes for where the copy's log diverges.
+func (g *Group) mustSendCommit(m *pb.Message) bool {
+	if r, ok := g.machine.(Reader); !ok || r.IsRead() || g.memberChange > 0 && m.GetCommit() >= g.memberChange {
+		return true
+	}
+	follows := false
+	g.node.WithProgress(func(id uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
+		follows = follows || id == m.GetTo() && pr.State == tracker.StateReplicate
+	})
+	return !follows
+}
+
+// Synced records that the machine has everything up to an index on disk, so the log may be cut
+// there. A copy that lacks some of those entries then gets the machine's state instead.
+func (g *Group) Synced(index uint64) error {
+	index = min(index, g.applied, g.lastUnneeded())
+	if g.err != nil || index <= g.log.Base().Index || g.doubt != nil && g.doubt.waiting {
+		return g.err
+	}
+	g.saved.members = g.membersAt(index)
+	g.changes = slices.DeleteFunc(g.changes, func(c change) bool { return c.index <= index })
+	return g.log.Cut(index, appendSaved(nil, &g.saved))
+}
+
+// maxKeptBytes is the size up to which a log is kept for copies that are behind.
+const maxKeptBytes = 512 << 20
+
+// lastUnneeded returns the last entry that no reachable copy still needs from this log. A copy that is
+// receiving the state needs all entries after that state: under load it would never finish otherwise.
+func (g *Group) lastUnneeded() uint64 {
+	index := g.applied
+	if g.err != nil || g.log.Bytes() > maxKeptBytes {
+		return index
+	}
+	if g.shownIndex > 0 && g.host.ticks-g.stateSentAt < 2*answerTicks {
+		index = g.shownIndex
+	}
+	for i := range g.members.list {
+		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.reaches(m) && !g.isFull(m) {
+			index = min(index, g.matchOf(m.ID))
+		}
+	}
+	return index
+}

@@ -1,0 +1,273 @@
+package raft
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// Frame between two servers. Numbers are uvarints where no size is given; fixed ones are
+// little endian.
+//
+//	version 1 | disk 8 | run 8 | place 8 | to 8 | parts...
+//
+// disk, run and place identify the sender and the position of its journal, see peer.go. to is the
+// sum of the receiver's disk and run: a server that has lost its disk accepts nothing that was
+// meant for its former member. A part is
+//
+//	kind 1 | group: length, name | to | from | ...
+//
+// with the members' numbers and, by its kind:
+//
+//	message: type 1 | flags 1 | term | log term | index | commit | hint | entries: n, (term, kind 1, length, bytes)...
+//	rest:    term | index
+//	removed, left out, alive:
+//	ask:     number | index | length, bytes
+//	state:   number | index | term | members | length, bytes
+//	doubt:   last term | last index | agreed term | agreed index | term | known 1
+//	log end: last term | last index | term, 0 if it does not lead | known 1
+//	heard:   disk 8 | run 8 | place 8       (without group)
+//	confirmed: disk 8 | run 8 | place 8     (without group)
+//
+// All input is checked against these limits, and for anything that would make the library panic.
+const (
+	frameVersion = 1
+	frameHead    = 1 + 4*8
+
+	// frameBytes is the size at which a frame is sent and a new one begun.
+	frameBytes = 1 << 20
+	// KeptFrameBytes is the size up to which the memory of a frame is used again for the next.
+	KeptFrameBytes = 256 << 10
+	// MaxPartBytes bounds a part of a machine's state.
+	MaxPartBytes = 1 << 20
+	// MaxEntryBytes bounds an entry.
+	MaxEntryBytes = journal.MaxEntryBytes
+	// maxEntries bounds the entries of one message, which take more room in memory than on the wire.
+	maxEntries = 1 << 14
+	// MaxFrameBytes bounds a frame: one entry of the largest size, behind others.
+	MaxFrameBytes = MaxEntryBytes + 2*frameBytes
+)
+
+type partKind uint8
+
+const (
+	partMessage   partKind = 1 + iota // of the library
+	partRest                          // the group rests: no more heartbeats
+	partRemoved                       // the receiver is no longer a member
+	partAsk                           // requests a part of the state
+	partState                         // a part of the state
+	partHeard                         // the last mark heard from the receiver
+	partConfirmed                     // the sender has that mark in its journal
+	partLeftOut                       // the receiver is no longer a member, and its data may differ (rescue.go)
+	partAlive                         // the sender believes it is a member; the receiver answers if it is not
+	partDoubt                         // the sender may have lost entries, and asks where the receiver's log ends (doubt.go)
+	partLogEnd                        // the answer to partDoubt
+)
+
+// Flags of a message.
+const (
+	flagReject   = 1 << iota
+	flagTransfer // the vote is asked for by order of the leader
+)
+
+// campaignTransfer is the context by which the library recognizes such vote requests.
+const campaignTransfer = "CampaignTransfer"
+
+var errFrame = errors.New("frame is malformed")
+
+// mark is the position of the journal on a disk in one run of its server.
+type mark struct{ disk, run, place uint64 }
+
+func appendMark(b []byte, m mark) []byte {
+	for _, x := range [...]uint64{m.disk, m.run, m.place} {
+		b = binary.LittleEndian.AppendUint64(b, x)
+	}
+	return b
+}
+
+func readMark(v *store.Varints) (m mark) {
+	if b := v.Bytes(3 * 8); b != nil {
+		m = mark{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}
+	}
+	return m
+}
+
+// part is one part of a frame.
+type part struct {
+	kind     partKind
+	group    string
+	to, from uint64
+	message  *pb.Message  // message
+	at       journal.Mark // rest, ask, state, doubt, log end
+	agreed   journal.Mark // doubt: the last entry that the sender knows to be agreed on
+	known    bool         // doubt: the sender accepts the receiver's messages; log end: the sender has the agreed entry
+	number   uint64       // ask, state; doubt, log end: a term
+	members  members      // state
+	data     []byte       // ask, state
+	mark     mark         // heard, confirmed
+}
+
+func appendPart(b []byte, p *part) []byte {
+	u := binary.AppendUvarint
+	b = append(b, byte(p.kind))
+	if p.kind == partHeard || p.kind == partConfirmed {
+		return appendMark(b, p.mark)
+	}
+	b = append(u(b, uint64(len(p.group))), p.group...)
+	b = u(u(b, p.to), p.from)
+	switch p.kind {
+	case partMessage:
+		b = appendMessage(b, p.message)
+	case partRest:
+		b = u(u(b, p.at.Term), p.at.Index)
+	case partDoubt, partLogEnd:
+		b = u(u(b, p.at.Term), p.at.Index)
+		if p.kind == partDoubt {
+			b = u(u(b, p.agreed.Term), p.agreed.Index)
+		}
+		b = append(u(b, p.number), 0)
+		if p.known {
+			b[len(b)-1] = 1
+		}
+	case partAsk:
+		b = append(u(u(u(b, p.number), p.at.Index), uint64(len(p.data))), p.data...)
+	case partState:
+		b = u(u(u(b, p.number), p.at.Index), p.at.Term)
+		b = appendMembers(b, &p.members)
+		b = append(u(b, uint64(len(p.data))), p.data...)
+	case partRemoved, partLeftOut, partAlive, partHeard, partConfirmed:
+	}
+	return b
+}
+
+func readPart(v *store.Varints) (p part, err error) {
+	p.kind = partKind(v.Byte())
+	if p.kind == partHeard || p.kind == partConfirmed {
+		p.mark = readMark(v)
+		return p, checkPart(v, true)
+	}
+	p.group = string(v.Bytes(v.Count(1)))
+	p.to, p.from = v.Uint(), v.Uint()
+	if v.Bad || !validName(p.group) || !validMember(p.to) || !validMember(p.from) {
+		return p, errFrame
+	}
+	switch p.kind {
+	case partMessage:
+		p.message, err = readMessage(v)
+		if err == nil {
+			p.message.To, p.message.From = &p.to, &p.from
+		}
+		return p, err
+	case partRest:
+		p.at.Term, p.at.Index = v.Uint(), v.Uint()
+	case partRemoved, partLeftOut, partAlive:
+	case partDoubt, partLogEnd:
+		p.at = journal.Mark{Term: v.Uint(), Index: v.Uint()}
+		if p.kind == partDoubt {
+			p.agreed = journal.Mark{Term: v.Uint(), Index: v.Uint()}
+		}
+		p.number, p.known = v.Uint(), v.Byte() != 0
+	case partAsk:
+		p.number, p.at.Index = v.Uint(), v.Uint()
+		p.data = v.Bytes(v.Count(1))
+	case partState:
+		p.number, p.at = v.Uint(), journal.Mark{Index: v.Uint(), Term: v.Uint()}
+		if p.members, err = readMembers(v); err != nil {
+			return p, err
+		}
+		p.data = v.Bytes(v.Count(1))
+	default:
+		return p, errFrame
+	}
+	return p, checkPart(v, len(p.data) <= MaxPartBytes)
+}
+
+func checkPart(v *store.Varints, ok bool) error {
+	if v.Bad || !ok {
+		return errFrame
+	}
+	return nil
+}
+
+// validName reports whether name is valid for a group. Names that begin with a dollar sign are the
+// host's own logs.
+func validName(name string) bool {
+	return name != "" && len(name) <= journal.MaxNameBytes && name[0] != '$'
+}
+
+// validMember reports whether id is valid for a member. The library reserves the highest values.
+func validMember(id uint64) bool { return id > 0 && id < math.MaxUint32 }
+
+// fromPeers are the message types that another server may send. All others are internal to the
+// library.
+var fromPeers = map[pb.MessageType]bool{
+	pb.MsgApp: true, pb.MsgAppResp: true, pb.MsgVote: true, pb.MsgVoteResp: true, pb.MsgPreVote: true, pb.MsgPreVoteResp: true,
+	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
+}
+
+// isHeartbeat reports whether a message is a heartbeat or its answer. Their hint carries the
+// library's counter of read index requests, 0 if none is open.
+func isHeartbeat(kind pb.MessageType) bool {
+	return kind == pb.MsgHeartbeat || kind == pb.MsgHeartbeatResp
+}
+
+func appendMessage(b []byte, m *pb.Message) []byte {
+	u := binary.AppendUvarint
+	flags := byte(0)
+	if m.GetReject() {
+		flags |= flagReject
+	}
+	if string(m.GetContext()) == campaignTransfer {
+		flags |= flagTransfer
+	}
+	hint := m.GetRejectHint()
+	if isHeartbeat(m.GetType()) && len(m.GetContext()) == 8 {
+		hint = binary.LittleEndian.Uint64(m.GetContext())
+	}
+	b = append(b, byte(m.GetType()), flags)
+	for _, x := range [...]uint64{m.GetTerm(), m.GetLogTerm(), m.GetIndex(), m.GetCommit(), hint, uint64(len(m.GetEntries()))} {
+		b = u(b, x)
+	}
+	for _, e := range m.GetEntries() {
+		b = append(u(b, e.GetTerm()), byte(e.GetType()))
+		b = append(u(b, uint64(len(e.GetData()))), e.GetData()...)
+	}
+	return b
+}
+
+// readMessage reads a message. Its entries' data are parts of the frame.
+func readMessage(v *store.Varints) (*pb.Message, error) {
+	kind, flags := pb.MessageType(v.Byte()), v.Byte()
+	term, logTerm, index, commit, hint := v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
+	n := v.Count(3)
+	if v.Bad || !fromPeers[kind] || flags&^(flagReject|flagTransfer) != 0 || term == 0 || logTerm > term && kind == pb.MsgApp ||
+		n > 0 && kind != pb.MsgApp || n > maxEntries || index > math.MaxUint64/2 || commit > math.MaxUint64/2 || hint > math.MaxUint64/2 {
+		return nil, errFrame
+	}
+	m := &pb.Message{Type: &kind, Term: &term, LogTerm: &logTerm, Index: &index, Commit: &commit, RejectHint: &hint}
+	if flags&flagReject != 0 {
+		m.Reject = new(true)
+	}
+	if flags&flagTransfer != 0 {
+		m.Context = []byte(campaignTransfer)
+	}
+	if isHeartbeat(kind) && hint > 0 {
+		m.Context, m.RejectHint = binary.LittleEndian.AppendUint64(nil, hint), nil
+	}
+	last := logTerm
+	for i := range n {
+		e := journal.Entry{Mark: journal.Mark{Index: index + 1 + uint64(i), Term: v.Uint()}, Kind: v.Byte()}
+		e.Data = v.Bytes(v.Count(1))
+		if e.Term < last || e.Term > term || e.Kind != byte(pb.EntryNormal) && e.Kind != byte(pb.EntryConfChangeV2) || len(e.Data) > MaxEntryBytes {
+			return nil, errFrame
+		}
+		last = e.Term
+		m.Entries = append(m.Entries, toRaft(&e))
+	}
+	return m, checkPart(v, true)
+}

@@ -1,0 +1,300 @@
+package raft
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	etcdraft "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+)
+
+// ErrRemoved is why a group ends on a server that does not belong to it any more.
+var ErrRemoved = errors.New("server was removed from the group")
+
+// Group is one server's member of a group.
+type Group struct {
+	host    *Host
+	name    string
+	id      uint64
+	machine Machine
+	node    *etcdraft.RawNode
+	log     *journal.Log
+	saved   saved // the last state of the log; its members are those at the log's base
+	err     error
+
+	dirty   bool   // in Host.dirty
+	resting bool   // not in Host.awake
+	writes  *Batch // the last batch with data of this group, until it is written
+	idle    int    // ticks since the last change
+	// confirmed is the last log position that this member has confirmed to the leader.
+	confirmed journal.Mark
+
+	// What has been applied.
+	applied   uint64
+	members   members       // as of applied
+	changes   []change      // behind the base of the log
+	installed uint64        // the machine has everything up to here, applied or not
+	announced uint64        // what the leader has last called agreed on; the library knows only the part that is here
+	waiting   []*pb.Message // to apply, while the machine is being installed
+
+	// Of a leader.
+	leader        string // as last reported to the machine
+	leaderSince   int    // the tick when that began
+	leads         bool
+	term          uint64
+	last          uint64 // the last entry of the log
+	ahead         []int  // sizes of own entries that are not agreed on
+	aheadBytes    int
+	asked         uint64   // the last question whether it still leads
+	answered      uint64   // the last one that needs no more answers
+	wanted        []string // servers that shall have a copy
+	observers     []string // servers that shall follow without a vote
+	changeIndex   uint64   // index of the last change of members that it has proposed
+	memberChange  uint64   // index of a change of members that others may not know to be agreed on, 0 for none
+	successor     uint64   // the member that it hands over to
+	handOverTicks int      // ticks left for it
+
+	learnerHeard map[uint64]int // by member: the tick when a learner last sent something
+
+	stateSentAt int    // the tick when a copy was last sent a part of the state
+	shownIndex  uint64 // the index of that state
+
+	campaignTicks int    // ticks left in which to ask for votes soon
+	newcomer      Member // the last sender that this copy does not know as a member yet
+
+	doubt         *doubt // nil unless this member is in doubt
+	catchUp       catchUp
+	retries       []func()       // calls to the machine that returned ErrLater
+	stateRequests []stateRequest // that wait while the leader works ahead
+}
+
+// change records the members from an index on.
+type change struct {
+	index   uint64
+	members members
+}
+
+// Name returns the name of the group.
+func (g *Group) Name() string { return g.name }
+
+// Err returns why the group has ended here, nil while it has not.
+func (g *Group) Err() error { return g.err }
+
+// Leads reports whether this server leads the group.
+func (g *Group) Leads() bool { return g.leads }
+
+// Leader returns the server that leads, "" if none is known.
+func (g *Group) Leader() string { return g.leader }
+
+// Members returns all members, sorted by their numbers.
+func (g *Group) Members() []Member { return slices.Clone(g.members.list) }
+
+// Current reports whether this member has a leader and has applied everything that it knows to be
+// agreed on. A leader's heartbeat does not tell how much a member lacks; its entries do. [JC-91]
+func (g *Group) Current() bool {
+	if !g.leads && g.applied < max(g.announced, 1) {
+		return false
+	}
+	st := g.node.BasicStatus()
+	return g.err == nil && st.Lead != etcdraft.None && !g.catchUp.needed && g.doubt == nil && g.applied == st.GetCommit()
+}
+
+// Copy is what a leader knows of another member.
+type Copy struct {
+	Member
+	// Lag is how many entries it has not confirmed.
+	Lag uint64
+	// Silent is an upper bound on the time since it was last heard from.
+	Silent time.Duration
+	// Gone is set while its server cannot be reached.
+	Gone bool
+}
+
+// Learns reports whether the copy does not have everything yet.
+func (c *Copy) Learns() bool { return c.Role&Learner != 0 }
+
+// Copies returns the other members, sorted by their numbers.
+func (g *Group) Copies() (list []Copy) {
+	for i := range g.members.list {
+		m := &g.members.list[i]
+		if m.ID == g.id {
+			continue
+		}
+		c := Copy{Member: *m, Gone: !g.host.reaches(m)}
+		if g.leads {
+			c.Lag = g.last - min(g.matchOf(m.ID), g.last)
+		}
+		if m.Server != g.host.opt.Server {
+			c.Silent = time.Duration(g.host.peer(m.Server).silent+1) * TickInterval
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+// FounderID is the number of the member that begins a group.
+const FounderID = 1
+
+// Found creates a new group with one member, on this server. Want adds others. The log begins after
+// the last entry that the machine has applied.
+func (h *Host) Found(name string, machine Machine) (*Group, error) {
+	if h.err != nil {
+		return nil, h.err
+	}
+	if l := h.opt.Journal.Log(name); !validName(name) || l != nil {
+		return nil, fmt.Errorf("found group %q: the name is taken, or none", name)
+	}
+	s := saved{id: FounderID, term: 1, members: members{highestID: FounderID, list: []Member{{ID: FounderID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
+	g, err := h.newGroup(name, machine, s)
+	if err != nil {
+		return nil, fmt.Errorf("found group %s: %w", name, err)
+	}
+	base := journal.Mark{Index: max(machine.Applied(), 1), Term: 1}
+	if err := g.log.Reset(base, appendSaved(nil, &g.saved)); err != nil {
+		return nil, fmt.Errorf("found group %s: %w", name, err)
+	}
+	return g, g.start()
+}
+
+// Restart opens a group that is in the journal.
+func (h *Host) Restart(name string, machine Machine) (*Group, error) {
+	l := h.opt.Journal.Log(name)
+	if h.err != nil || l == nil || !validName(name) || h.Group(name) != nil {
+		return nil, errors.Join(fmt.Errorf("restart group %q: it is not there, or open", name), h.err)
+	}
+	s, err := parseSaved(l.State())
+	if err == nil && s.removed {
+		err = ErrRemoved
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restart group %s: %w", name, err)
+	}
+	g, err := h.newGroup(name, machine, s)
+	if err != nil {
+		return nil, fmt.Errorf("restart group %s: %w", name, err)
+	}
+	return g, g.start()
+}
+
+// joinGroup creates this server's member of a group that has added it.
+func (h *Host) joinGroup(x *part) *Group {
+	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
+		return nil
+	}
+	if l := h.opt.Journal.Log(x.group); l != nil {
+		if s, err := parseSaved(l.State()); err != nil || !s.removed || s.id >= x.to {
+			return nil
+		}
+	}
+	machine := h.opt.Join(x.group)
+	if machine == nil {
+		return nil
+	}
+	g, err := h.newGroup(x.group, machine, saved{id: x.to})
+	if err == nil {
+		err = g.log.Reset(journal.Mark{}, appendSaved(nil, &g.saved))
+	}
+	if err == nil {
+		err = g.start()
+	}
+	if err != nil {
+		machine.End(err)
+		return nil
+	}
+	return g
+}
+
+func (h *Host) newGroup(name string, machine Machine, s saved) (*Group, error) {
+	l, err := h.opt.Journal.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, installed: machine.Applied()}, nil
+}
+
+// start opens the Raft node at the base of the log. Entries that the machine already has are
+// skipped, except for changes of members.
+func (g *Group) start() error {
+	base := g.log.Base()
+	g.applied, g.last, g.members = base.Index, g.log.Last().Index, g.saved.members
+	if g.saved.unsure {
+		g.doubt = &doubt{before: g.saved.term, logEnds: make(map[uint64]logEnd)}
+	}
+	if g.saved.unusable {
+		g.installed = 0
+	}
+	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.installed < base.Index
+	g.callLibrary(func() error {
+		node, err := etcdraft.NewRawNode(&etcdraft.Config{
+			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,
+			AsyncStorageWrites: true, MaxSizePerMsg: frameBytes, MaxCommittedSizePerReady: maxAheadBytes,
+			MaxInflightMsgs: maxAhead, MaxInflightBytes: 4 * frameBytes, CheckQuorum: true, PreVote: true,
+			DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: logger{},
+		})
+		g.node = node
+		return err
+	})
+	if g.err != nil {
+		return fmt.Errorf("start group %s: %w", g.name, g.err)
+	}
+	i, _ := g.host.findGroup(g.name)
+	g.host.groups = slices.Insert(g.host.groups, i, g)
+	g.host.awake = append(g.host.awake, g)
+	g.scheduleWork()
+	g.host.addPeers(&g.members)
+	if len(g.members.list) == 1 && g.members.list[0].ID == g.id && g.doubt == nil {
+		g.callLibrary(g.node.Campaign) // there is nobody to wait for
+	}
+	return g.err
+}
+
+// callLibrary runs f, which calls the library. The library panics when it finds its log
+// inconsistent, and on some unexpected messages; such a panic ends this group and no other.
+func (g *Group) callLibrary(f func() error) {
+	if g.err != nil {
+		return
+	}
+	defer func() {
+		if r := recover(); r != nil {
+			g.end(fmt.Errorf("group %s: %v", g.name, r))
+		}
+	}()
+	if err := f(); err != nil && g.node == nil {
+		g.err = err
+	}
+}
+
+// end stops the group on this server and keeps its log. For a removed member only the ID is kept;
+// the same goes for one that was left out, after AbandonMember.
+func (g *Group) end(err error) {
+	if g.err != nil {
+		return
+	}
+	if g.leads && !errors.Is(err, ErrRemoved) {
+		g.wakeOthers()
+	}
+	g.err, g.leads = err, false
+	h := g.host
+	if i, ok := h.findGroup(g.name); ok && h.groups[i] == g {
+		h.groups = slices.Delete(h.groups, i, i+1)
+	}
+	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
+	if errors.Is(err, ErrRemoved) && !errors.Is(err, ErrLeftOut) {
+		if lerr := g.log.Reset(journal.Mark{}, appendSaved(nil, &saved{id: g.id, removed: true})); lerr != nil {
+			err = errors.Join(err, lerr)
+		}
+	}
+	g.machine.End(err)
+}
+
+// scheduleWork queues the group for the next Work.
+func (g *Group) scheduleWork() {
+	if !g.dirty {
+		g.dirty = true
+		g.host.dirty = append(g.host.dirty, g)
+	}
+}

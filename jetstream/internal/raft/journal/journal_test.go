@@ -1,0 +1,459 @@
+package journal
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/cryptotest"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// small makes a short history cross every border.
+func small(fs vfs.FS) Options {
+	return Options{
+		Store:       file.Options{FS: fs, Dir: "journal", SegmentBytes: 4096, TailBytes: 512, CacheBytes: 1, CheckpointBytes: 12000},
+		RecentBytes: 2000,
+	}
+}
+
+func mustOpen(t *testing.T, o Options) *Journal {
+	t.Helper()
+	j, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return j
+}
+
+func mustCreate(t *testing.T, j *Journal, name string) *Log {
+	t.Helper()
+	l, err := j.Create(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// flush writes what is staged.
+func flush(j *Journal) error {
+	b := j.Take()
+	if b == nil {
+		return nil
+	}
+	if err := b.Write(); err != nil {
+		return err
+	}
+	j.Finish(b)
+	return nil
+}
+
+func entries(first, term uint64, data ...string) []Entry {
+	list := make([]Entry, len(data))
+	for i, d := range data {
+		list[i] = Entry{Mark: Mark{first + uint64(i), term}, Kind: 1, Data: []byte(d)}
+	}
+	return list
+}
+
+// text shows a log as its base, its entries and its state.
+func text(l *Log) string {
+	b := fmt.Appendf(nil, "%d/%d:", l.Base().Index, l.Base().Term)
+	if l.Last().Index > l.Base().Index {
+		list, err := l.Entries(l.Base().Index+1, l.Last().Index, 1<<30)
+		if err != nil {
+			return err.Error()
+		}
+		for _, e := range list {
+			b = fmt.Appendf(b, " %d/%d=%s", e.Index, e.Term, e.Data)
+		}
+	}
+	return string(fmt.Appendf(b, " (%s)", l.State()))
+}
+
+func TestLogsComeBack(t *testing.T) {
+	disk := vfs.NewMem()
+	j := mustOpen(t, small(disk))
+	a, b := mustCreate(t, j, "a"), mustCreate(t, j, "b")
+	step := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	step(a.Append(entries(1, 1, "one", "two", "three")))
+	b.SetState([]byte("voted"))
+	step(b.Append(nil))
+	step(flush(j))
+	step(a.Append(entries(3, 2, "other", "four"))) // takes the place of three
+	step(a.Cut(1, []byte("cut")))
+	step(flush(j))
+	gone := mustCreate(t, j, "gone")
+	step(gone.Append(entries(1, 1, "x")))
+	step(flush(j))
+	j.Remove("gone")
+	step(flush(j))
+
+	want := "1/1: 2/1=two 3/2=other 4/2=four (cut)"
+	if got := text(a); got != want {
+		t.Errorf("log is %s, want %s", got, want)
+	}
+	step(j.Close())
+	j = mustOpen(t, small(disk))
+	if got := text(j.Log("a")); got != want {
+		t.Errorf("log came back as %s, want %s", got, want)
+	}
+	if got := text(j.Log("b")); got != "0/0: (voted)" {
+		t.Errorf("log without entries came back as %s", got)
+	}
+	if j.Log("gone") != nil || len(j.Names()) != 2 {
+		t.Errorf("logs are %q, the removed one is back", j.Names())
+	}
+	if _, err := j.Log("a").Entries(1, 2, 100); !errors.Is(err, ErrCut) {
+		t.Errorf("reading what was cut: %v", err)
+	}
+	if err := j.Log("a").Append(entries(9, 2, "gap")); err == nil {
+		t.Error("an entry was appended behind a gap")
+	}
+	step(j.Close())
+}
+
+// What was appended without a sync survives a killed process. A loss of power takes some of it, always from the end,
+// and nothing that was synced.
+func TestUnsyncedEntries(t *testing.T) {
+	from, to := testutil.Seeds(40)
+	lost := 0
+	for seed := from; seed < to; seed++ {
+		rng := rand.New(rand.NewPCG(seed, 4))
+		disk := vfs.NewMem()
+		o := small(disk)
+		o.Unsynced = true
+		j := mustOpen(t, o)
+		l := mustCreate(t, j, "a")
+		synced := uint64(0)
+		for i := uint64(1); i <= 60; i++ {
+			data := entries(i, 1, fmt.Sprint("entry ", i, string(make([]byte, rng.IntN(200)))))
+			err := l.AppendUnsynced(data)
+			if rng.IntN(20) == 0 {
+				j.Sync()
+			}
+			if b := j.Take(); err != nil || b.Write() != nil {
+				t.Fatal(err)
+			} else if j.Finish(b); b.WaitsForDisk() {
+				synced = i
+			}
+		}
+		if j.Place() < synced {
+			t.Errorf("seed %d: the journal has synced %d records, and says %d", seed, synced, j.Place())
+		}
+		killed, powerless := small(disk.Clone()), small(disk.Crash(rng))
+		if got := mustOpen(t, killed).Log("a").Last().Index; got != 60 {
+			t.Errorf("seed %d: a killed process leaves %d entries", seed, got)
+		}
+		l = mustOpen(t, powerless).Log("a")
+		left := uint64(0)
+		if l != nil {
+			left = l.Last().Index
+		}
+		if left < synced {
+			t.Errorf("seed %d: %d entries were synced, %d are left", seed, synced, left)
+		}
+		if left > 0 {
+			if list, err := l.Entries(1, left, 1<<30); err != nil || uint64(len(list)) != left {
+				t.Errorf("seed %d: of %d entries %d can be read: %v", seed, left, len(list), err)
+			}
+		}
+		if left < 60 {
+			lost++
+		}
+	}
+	if lost == 0 {
+		t.Error("no loss of power has cost anything")
+	}
+}
+
+// A full disk costs nothing but time.
+func TestFullDisk(t *testing.T) {
+	full := true
+	faults := &vfs.Faults{FS: vfs.NewMem()}
+	j := mustOpen(t, small(faults))
+	l := mustCreate(t, j, "a")
+	if err := errors.Join(l.Append(entries(1, 1, "one")), flush(j)); err != nil {
+		t.Fatal(err)
+	}
+	faults.SetHook(func(_ int, op vfs.Op, _ string) error {
+		if full && (op == vfs.OpWrite || op == vfs.OpCreate) {
+			return vfs.ErrNoSpace
+		}
+		return nil
+	})
+	if err := errors.Join(l.Append(entries(2, 1, "two")), l.Cut(1, nil)); err != nil {
+		t.Fatal(err)
+	}
+	b := j.Take()
+	if err := b.Write(); !errors.Is(err, store.ErrFull) {
+		t.Fatalf("writing to a full disk: %v", err)
+	}
+	full = false
+	if err := b.Write(); err != nil {
+		t.Fatalf("writing again: %v", err)
+	}
+	j.Finish(b)
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if got := text(mustOpen(t, small(faults)).Log("a")); got != "1/1: 2/1=two ()" {
+		t.Errorf("log is %s", got)
+	}
+}
+
+// Whatever byte is damaged, the journal reports the damage, or has all its records.
+func TestDamageIsNoticed(t *testing.T) {
+	disk := vfs.NewMem()
+	j := mustOpen(t, small(disk))
+	a, b := mustCreate(t, j, "a"), mustCreate(t, j, "b")
+	for i := range uint64(40) {
+		if err := errors.Join(a.Append(entries(i+1, 1, "entry of a")), b.Append(entries(i+1, 1, "entry of b")), flush(j)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := text(a) + text(b)
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	noticed := 0
+	for _, name := range disk.Files() {
+		for at := 0; at < len(disk.Bytes(name)); at += 97 {
+			wreck := disk.Clone()
+			wreck.Bytes(name)[at] ^= 0x10
+			j, err := Open(small(wreck))
+			if errors.Is(err, ErrDamaged) {
+				noticed++
+				continue
+			}
+			if err != nil {
+				t.Fatalf("%s, byte %d: %v", name, at, err)
+			}
+			if got := text(j.Log("a")) + text(j.Log("b")); got != want {
+				t.Fatalf("%s, byte %d: logs are %s", name, at, got)
+			}
+		}
+	}
+	if noticed == 0 {
+		t.Error("no damage was noticed")
+	}
+	to, err := SetAside(disk, "journal")
+	if err != nil || to != "journal.old-1" {
+		t.Fatalf("set aside as %q: %v", to, err)
+	}
+	if j := mustOpen(t, small(disk)); len(j.Names()) != 0 {
+		t.Errorf("new journal has %q", j.Names())
+	}
+}
+
+// modelLog is a log as a slice.
+type modelLog struct {
+	base    Mark
+	entries []Entry
+	state   string
+}
+
+func (m *modelLog) last() Mark {
+	if n := len(m.entries); n > 0 {
+		return m.entries[n-1].Mark
+	}
+	return m.base
+}
+
+func (m *modelLog) check(l *Log) error {
+	if l == nil {
+		return errors.New("log is missing")
+	}
+	if l.Base() != m.base || l.Last() != m.last() || string(l.State()) != m.state {
+		return fmt.Errorf("log is %v to %v %q, want %v to %v %q", l.Base(), l.Last(), l.State(), m.base, m.last(), m.state)
+	}
+	for at := 0; at < len(m.entries); {
+		got, err := l.Entries(m.entries[at].Index, m.last().Index, 700)
+		if err != nil {
+			return err
+		}
+		for _, e := range got {
+			if w := m.entries[at]; e.Mark != w.Mark || e.Kind != w.Kind || !bytes.Equal(e.Data, w.Data) {
+				return fmt.Errorf("entry %v is %v", w.Mark, e.Mark)
+			}
+			at++
+		}
+	}
+	return nil
+}
+
+type model map[string]modelLog
+
+func (m model) clone() model {
+	c := model{}
+	for name, l := range m {
+		l.entries = slices.Clone(l.entries)
+		c[name] = l
+	}
+	return c
+}
+
+func (m model) check(j *Journal) error {
+	if len(j.Names()) != len(m) {
+		return fmt.Errorf("logs are %q, want %d", j.Names(), len(m))
+	}
+	for name, l := range m {
+		if err := l.check(j.Log(name)); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// step does something random to the journal and to the model.
+func (m model) step(rng *rand.Rand, j *Journal) error {
+	name := string(rune('a' + rng.IntN(4)))
+	l, err := j.Create(name)
+	if err != nil {
+		return err
+	}
+	x := m[name]
+	state := fmt.Sprint("state ", rng.IntN(1000))
+	switch k := rng.IntN(20); {
+	case k < 14:
+		first := x.last().Index + 1
+		if n := len(x.entries); n > 0 && rng.IntN(4) == 0 { // another leader knows better
+			first = x.entries[rng.IntN(n)].Index
+		}
+		list := make([]Entry, 1+rng.IntN(4))
+		for i := range list {
+			list[i] = Entry{Mark: Mark{first + uint64(i), x.last().Term + 1}, Kind: byte(rng.IntN(3)), Data: make([]byte, rng.IntN(300))}
+			list[i].Data = append(list[i].Data, name...)
+		}
+		x.entries = append(x.entries[:first-x.base.Index-1:first-x.base.Index-1], list...)
+		l.SetState([]byte(state))
+		err = l.Append(list)
+	case k < 17:
+		n := rng.IntN(len(x.entries) + 1)
+		if n > 0 {
+			x.base = x.entries[n-1].Mark
+		}
+		x.entries = x.entries[n:]
+		err = l.Cut(x.base.Index, []byte(state))
+	case k < 18:
+		x = modelLog{base: Mark{x.last().Index + uint64(rng.IntN(5)), x.last().Term + 1}}
+		if rng.IntN(3) == 0 {
+			x.base = Mark{}
+		}
+		err = l.Reset(x.base, []byte(state))
+	case k < 19:
+		j.Remove(name)
+		delete(m, name)
+		return nil
+	default:
+		l.SetState([]byte(state))
+		err = l.Append(nil)
+	}
+	x.state = state
+	m[name] = x
+	return err
+}
+
+var errPower = errors.New("power is off")
+
+// crashOnce runs a random history of several lives, each of which ends with a loss of
+// power during some call to the disk.
+func crashOnce(seed uint64) error {
+	rng := rand.New(rand.NewPCG(seed, 5))
+	disk := vfs.NewMem()
+	durable := model{}
+	for life := range 4 {
+		off, wreck := 1+rng.IntN(250), (*vfs.Mem)(nil)
+		faults := &vfs.Faults{FS: disk}
+		faults.Hook = func(n int, _ vfs.Op, _ string) error {
+			if n < off {
+				return nil
+			}
+			if wreck == nil {
+				wreck = disk.Crash(rng)
+			}
+			return errPower
+		}
+		under := durable // what a batch under way would make of it
+		place := uint64(0)
+		j, err := Open(small(faults))
+		for err == nil {
+			now := under.clone()
+			for range 1 + rng.IntN(5) {
+				if err := now.step(rng, j); err != nil && !errors.Is(err, errPower) {
+					return fmt.Errorf("life %d: %w", life, err)
+				}
+			}
+			under = now
+			if err = flush(j); err != nil {
+				break
+			}
+			durable, place = under, j.Place()
+			if rng.IntN(8) == 0 {
+				err = j.Maintain()
+			}
+			if cerr := durable.check(j); cerr != nil && wreck == nil {
+				return fmt.Errorf("life %d: %w", life, cerr)
+			}
+		}
+		if !errors.Is(err, errPower) {
+			return fmt.Errorf("life %d: %w", life, err)
+		}
+		disk = wreck
+		j, err = Open(small(disk))
+		if err != nil {
+			return fmt.Errorf("life %d, power off at call %d: %w", life, off, err)
+		}
+		if err := durable.check(j); err != nil {
+			if uerr := under.check(j); uerr != nil {
+				return fmt.Errorf("life %d, power off at call %d: %w; or with the batch under way: %w", life, off, err, uerr)
+			}
+			durable = under
+		}
+		if j.Place() < place {
+			return fmt.Errorf("life %d: place is %d, and was %d", life, j.Place(), place)
+		}
+		if err := j.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Whatever call to the disk a loss of power follows: what a batch has confirmed is there,
+// the one under way is there whole or not at all, and nothing is taken for damage.
+func TestCrashAnywhere(t *testing.T) {
+	from, to := testutil.Seeds(100)
+	for seed := from; seed < to; seed++ {
+		cryptotest.SetGlobalRandom(t, seed)
+		if err := crashOnce(seed); err != nil {
+			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+		}
+	}
+}
+
+func FuzzParseRecord(f *testing.F) {
+	f.Add(appendRecord(nil, &content{base: Mark{3, 1}, state: []byte("state"), entries: entries(4, 2, "four", "")}))
+	f.Add(appendRecord(nil, &content{}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		c, err := parseRecord(b)
+		if err != nil {
+			return
+		}
+		again, err := parseRecord(appendRecord(nil, &c))
+		if err != nil || fmt.Sprint(again) != fmt.Sprint(c) {
+			t.Errorf("%v was written and read as %v: %v", c, again, err)
+		}
+	})
+}

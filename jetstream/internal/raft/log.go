@@ -1,0 +1,157 @@
+package raft
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	etcdraft "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// saved is the state of a group's log: what a server must not forget, and who the
+// members were where the log begins.
+type saved struct {
+	id      uint64 // of this server's member
+	term    uint64
+	vote    uint64
+	commit  uint64 // may be behind
+	members members
+	// removed: this member was removed, and a leader that does not know that must not bring it back.
+	// Without its log it would vote for anybody.
+	removed bool
+	// unsure: this member may have forgotten entries that it has confirmed (doubt.go).
+	unsure bool
+	// unusable: the machine's data must not be used, because it is a partial state or differs from the
+	// other copies.
+	unusable bool
+}
+
+const (
+	savedVersion = 1
+
+	savedRemoved  = 1 << 0
+	savedUnsure   = 1 << 1
+	savedUnusable = 1 << 2
+)
+
+var errSaved = errors.New("state of the group is malformed")
+
+// appendSaved writes version 1 | flags 1 | id | term | vote | commit | members.
+func appendSaved(b []byte, s *saved) []byte {
+	flags := byte(0)
+	if s.removed {
+		flags |= savedRemoved
+	}
+	if s.unsure {
+		flags |= savedUnsure
+	}
+	if s.unusable {
+		flags |= savedUnusable
+	}
+	b = append(b, savedVersion, flags)
+	for _, x := range [...]uint64{s.id, s.term, s.vote, s.commit} {
+		b = binary.AppendUvarint(b, x)
+	}
+	return appendMembers(b, &s.members)
+}
+
+func parseSaved(b []byte) (s saved, err error) {
+	if len(b) == 0 || b[0] != savedVersion {
+		return s, errSaved
+	}
+	v := store.Varints{Rest: b[1:]}
+	flags := v.Byte()
+	s = saved{removed: flags&savedRemoved != 0, unsure: flags&savedUnsure != 0, unusable: flags&savedUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
+	s.members, err = readMembers(&v)
+	if err != nil || v.Bad || len(v.Rest) > 0 || s.id == 0 || flags >= savedUnusable<<1 {
+		return s, errors.Join(errSaved, err)
+	}
+	return s, nil
+}
+
+// storage presents a group's log to the library. It includes entries that are still on their way to
+// disk: the library asks for them only when it knows that they are written.
+type storage struct{ *Group }
+
+// InitialState implements etcdraft.Storage.
+func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
+	// The machine may be ahead of the saved commit index.
+	commit := min(max(s.saved.commit, s.log.Base().Index, s.installed), s.log.Last().Index)
+	return &pb.HardState{Term: &s.saved.term, Vote: &s.saved.vote, Commit: &commit}, s.saved.members.confState(), nil
+}
+
+// Entries implements etcdraft.Storage.
+func (s storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
+	list, err := s.log.Entries(lo, hi-1, maxSize)
+	if errors.Is(err, journal.ErrCut) {
+		return nil, etcdraft.ErrCompacted
+	} else if err != nil {
+		return nil, err
+	}
+	entries := make([]*pb.Entry, len(list))
+	for i := range list {
+		entries[i] = toRaft(&list[i])
+	}
+	return entries, nil
+}
+
+// Term implements etcdraft.Storage.
+func (s storage) Term(i uint64) (uint64, error) {
+	if term, ok := s.log.Term(i); ok {
+		return term, nil
+	}
+	if i < s.log.Base().Index {
+		return 0, etcdraft.ErrCompacted
+	}
+	return 0, etcdraft.ErrUnavailable
+}
+
+// LastIndex implements etcdraft.Storage.
+func (s storage) LastIndex() (uint64, error) { return s.log.Last().Index, nil }
+
+// FirstIndex implements etcdraft.Storage.
+func (s storage) FirstIndex() (uint64, error) { return s.log.Base().Index + 1, nil }
+
+// Snapshot implements etcdraft.Storage. The snapshot has no data: its receiver asks for the state
+// (catchup.go).
+func (s storage) Snapshot() (*pb.Snapshot, error) {
+	term, ok := s.log.Term(s.applied)
+	if !ok {
+		return nil, etcdraft.ErrSnapshotTemporarilyUnavailable
+	}
+	return snapshot(journal.Mark{Index: s.applied, Term: term}, &s.members), nil
+}
+
+func snapshot(at journal.Mark, m *members) *pb.Snapshot {
+	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &at.Index, Term: &at.Term, ConfState: m.confState()}}
+}
+
+func toRaft(e *journal.Entry) *pb.Entry {
+	index, term, kind := e.Index, e.Term, pb.EntryType(e.Kind)
+	return &pb.Entry{Index: &index, Term: &term, Type: &kind, Data: e.Data}
+}
+
+func fromRaft(e *pb.Entry) journal.Entry {
+	return journal.Entry{Mark: journal.Mark{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
+}
+
+// logger discards the library's log lines. Its panics end the group concerned, see
+// Group.callLibrary.
+type logger struct{}
+
+func (logger) Debug(...any)              {}
+func (logger) Debugf(string, ...any)     {}
+func (logger) Info(...any)               {}
+func (logger) Infof(string, ...any)      {}
+func (logger) Warning(...any)            {}
+func (logger) Warningf(string, ...any)   {}
+func (logger) Error(...any)              {}
+func (logger) Errorf(string, ...any)     {}
+func (logger) Fatal(v ...any)            { panic(fmt.Sprint(v...)) }
+func (logger) Fatalf(f string, v ...any) { panic(fmt.Sprintf(f, v...)) }
+func (logger) Panic(v ...any)            { panic(fmt.Sprint(v...)) }
+func (logger) Panicf(f string, v ...any) { panic(fmt.Sprintf(f, v...)) }

@@ -1,0 +1,198 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// crowd is many groups on the first three servers, beside those of the simulation.
+type crowd struct {
+	*world
+	t      *testing.T
+	names  []string
+	truths map[string]*truth
+}
+
+// newCrowd has N1 found and lead so many groups, and returns when they are complete and at rest.
+func newCrowd(t *testing.T, groups int) *crowd {
+	t.Helper()
+	c := &crowd{world: newCluster(t), t: t, truths: map[string]*truth{}}
+	for _, s := range c.servers[1:3] {
+		join := s.host.opt.Join
+		s.host.opt.Join = func(name string) Machine {
+			if c.truths[name] == nil {
+				return join(name)
+			}
+			return c.makeMachine(s, name)
+		}
+	}
+	first := c.servers[0]
+	for i := range groups {
+		name := fmt.Sprint("stream-", i)
+		c.names, c.truths[name] = append(c.names, name), &truth{name: name, acked: map[uint64]uint64{}}
+		g, err := first.host.Found(name, c.makeMachine(first, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.Want([]string{"N1", "N2", "N3"})
+		c.pass(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // two catch up at a time
+	}
+	c.pass(t, "at rest", func() bool {
+		return c.settled() && !slices.ContainsFunc(c.servers, func(s *server) bool { return len(s.host.awake) > 0 })
+	})
+	return c
+}
+
+func (c *crowd) makeMachine(s *server, name string) *machine {
+	return &machine{world: c.world, truth: c.truths[name], at: s.name + " " + name}
+}
+
+// findLeader returns the member that leads a group, nil if none does.
+func (c *crowd) findLeader(name string) *Group {
+	for _, s := range c.servers[:3] {
+		if s.host != nil && s.host.Group(name).Leads() {
+			return s.host.Group(name)
+		}
+	}
+	return nil
+}
+
+// proposeAll has each group's leader propose one entry.
+func (c *crowd) proposeAll() {
+	c.t.Helper()
+	for _, name := range c.names {
+		g := c.findLeader(name)
+		m := g.machine.(*machine)
+		err := g.Propose(func(index uint64) []byte {
+			entry := fmt.Append(nil, "entry ", index)
+			m.ahead = append(m.ahead, amount{index, m.now.sum.add(entry)})
+			return entry
+		})
+		if err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// A server that leads five hundred groups is killed. They all have another leader within a second, as a single one
+// has, and take entries. [JC-43]
+func TestFailoverOfManyGroups(t *testing.T) {
+	for _, groups := range []int{1, 500} {
+		c := newCrowd(t, groups)
+		c.stop(c.servers[0], false)
+		for _, s := range c.servers[1:] {
+			s.host.NoteGone("N1") // its connections are closed
+		}
+		for ticks := 0; ; ticks++ {
+			c.exchange(t)
+			waiting := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.findLeader(name) != nil })
+			if len(waiting) == 0 {
+				break
+			}
+			if ticks == 9 {
+				t.Fatalf("%d of %d groups have no leader after a second", len(waiting), groups)
+			}
+			for _, s := range c.servers[1:] {
+				s.host.Tick()
+			}
+		}
+		c.proposeAll()
+		if c.exchange(t); c.stats.acked != groups || len(c.errs) > 0 {
+			t.Errorf("%d groups have acknowledged %d entries: %v", groups, c.stats.acked, c.errs)
+		}
+	}
+}
+
+// countParts returns how many parts of a kind are in frames.
+func countParts(t *testing.T, frames [][]byte, kind partKind) (n int) {
+	t.Helper()
+	for _, frame := range frames {
+		for v := (store.Varints{Rest: frame[frameHead:]}); len(v.Rest) > 0; {
+			p, err := readPart(&v)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if p.kind == kind {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// deliverOnce has each server take the frames that are on their way to it now, and write what follows from them.
+func (w *world) deliverOnce(t *testing.T) {
+	t.Helper()
+	links := w.links
+	w.links = [simServers][simServers][][]byte{}
+	for n, s := range w.servers {
+		for from := range links {
+			for _, frame := range links[from][n] {
+				if err := s.host.Receive(w.servers[from].name, frame); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		for b := s.host.Work(); b != nil; b = s.host.Work() {
+			s.host.Written(b, b.Write())
+		}
+	}
+	if len(w.errs) > 0 {
+		t.Fatal(w.errs[0])
+	}
+}
+
+// A server returns over a slow link, and lacks what the logs of twenty groups have forgotten. It has at most two
+// parts of states under way at a time, and no entry waits for it meanwhile.
+func TestReturningServerTakesLittleAtATime(t *testing.T) {
+	c := newCrowd(t, 20)
+	const back = 2
+	c.cut[0][back], c.cut[1][back], c.cut[back][0], c.cut[back][1] = true, true, true, true
+	ticks := 0
+	c.pass(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
+	for range 3 {
+		c.proposeAll()
+		c.exchange(t)
+	}
+	for _, name := range c.names {
+		if g := c.findLeader(name); g.Synced(g.applied) != nil || g.log.Base().Index != g.applied {
+			t.Fatalf("the log of %s is not cut", name)
+		}
+	}
+	c.cut = [simServers][simServers]bool{}
+	var slow [simServers][][]byte // on their way to the one that is back, by sender
+	c.stats.installed = 0
+	most := 0
+	for tick := 0; c.stats.installed < len(c.names); tick++ {
+		if tick == 3000 {
+			t.Fatalf("%d of %d groups have caught up", c.stats.installed, len(c.names))
+		}
+		for from := range slow { // each frame takes a tick
+			c.links[from][back], slow[from] = slow[from], nil
+		}
+		for _, s := range c.servers {
+			s.host.Tick()
+		}
+		want := c.stats.acked
+		if tick%10 == 0 {
+			c.proposeAll()
+			want += len(c.names)
+		}
+		for range 4 { // there and back between the others
+			c.deliverOnce(t)
+			for from := range slow {
+				slow[from], c.links[from][back] = append(slow[from], c.links[from][back]...), nil
+			}
+		}
+		if c.stats.acked != want {
+			t.Fatalf("%d entries wait for the server that catches up", want-c.stats.acked)
+		}
+		most = max(most, countParts(t, slices.Concat(slow[:]...), partState))
+	}
+	if most == 0 || most > 2 {
+		t.Errorf("%d parts of states were under way at a time, want 1 or 2", most)
+	}
+}

@@ -1,0 +1,182 @@
+package raft
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+const (
+	maxServerBytes = 255
+	maxMembers     = 32
+)
+
+// Member is one copy of a group.
+type Member struct {
+	// ID is never used again in this group: a server that has lost its disk comes back as
+	// another member.
+	ID     uint64
+	Server string
+	Disk   uint64 // the identity of the disk that it is on
+	Role   Role
+}
+
+// Role says in which majorities a member counts. During a change of members it may have two roles.
+type Role uint8
+
+// The roles.
+const (
+	Voter    Role = 1 << iota // in the majority that counts
+	Outgoing                  // in the majority before the change, which counts as well
+	Learner                   // follows, and counts for nothing
+	Demoted                   // becomes a learner when the change is over
+	allRoles = Voter | Outgoing | Learner | Demoted
+)
+
+// members is the membership of a group as of one entry.
+type members struct {
+	highestID uint64 // the highest number that a member ever had
+	// rescued is the ID of the member that was rescued last, 0 for none. Members with lower IDs are
+	// left out.
+	rescued uint64
+	list    []Member
+}
+
+var errMembers = errors.New("list of members is malformed")
+
+// rescuedFlag is added to the count of members when the ID of the rescued member follows.
+const rescuedFlag = 64
+
+// appendMembers writes members as highest id | n | rescued, if any | (id, server: length, bytes,
+// disk 8, role 1)...
+func appendMembers(b []byte, m *members) []byte {
+	u := binary.AppendUvarint
+	if b = u(b, m.highestID); m.rescued > 0 {
+		b = u(u(b, uint64(len(m.list))+rescuedFlag), m.rescued)
+	} else {
+		b = u(b, uint64(len(m.list)))
+	}
+	for i := range m.list {
+		x := &m.list[i]
+		b = append(u(u(b, x.ID), uint64(len(x.Server))), x.Server...)
+		b = append(binary.LittleEndian.AppendUint64(b, x.Disk), byte(x.Role))
+	}
+	return b
+}
+
+// readMembers reads what appendMembers has written.
+func readMembers(v *store.Varints) (m members, err error) {
+	m.highestID = v.Uint()
+	n := v.Uint()
+	if n >= rescuedFlag {
+		n -= rescuedFlag
+		m.rescued = v.Uint()
+	}
+	if v.Bad || n > maxMembers || m.rescued > m.highestID {
+		return m, errMembers
+	}
+	for range n {
+		x := Member{ID: v.Uint(), Server: string(v.Bytes(v.Count(1)))}
+		if disk := v.Bytes(8); disk != nil {
+			x.Disk = binary.LittleEndian.Uint64(disk)
+		}
+		x.Role = Role(v.Byte())
+		if x.ID == 0 || x.ID > m.highestID || x.Server == "" || len(x.Server) > maxServerBytes || x.Role&^allRoles != 0 || m.find(x.ID) != nil {
+			return m, errMembers
+		}
+		m.list = append(m.list, x)
+	}
+	if v.Bad {
+		return m, errMembers
+	}
+	return m, nil
+}
+
+// find returns the member with a number, nil if there is none.
+func (m *members) find(id uint64) *Member {
+	for i := range m.list {
+		if m.list[i].ID == id {
+			return &m.list[i]
+		}
+	}
+	return nil
+}
+
+// findOnDisk returns the member on a disk, nil if there is none.
+func (m *members) findOnDisk(server string, disk uint64) *Member {
+	for i := range m.list {
+		if x := &m.list[i]; x.Server == server && x.Disk == disk {
+			return x
+		}
+	}
+	return nil
+}
+
+// countVoters returns how many members count for a majority.
+func (m *members) countVoters() (n int) {
+	for i := range m.list {
+		if m.list[i].Role&Voter != 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// isJoint reports whether a change is half done.
+func (m *members) isJoint() bool {
+	return slices.ContainsFunc(m.list, func(x Member) bool { return x.Role&(Outgoing|Demoted) != 0 })
+}
+
+// confState returns the members in the library's form.
+func (m *members) confState() *pb.ConfState {
+	c := &pb.ConfState{}
+	for _, x := range m.list {
+		if x.Role&Voter != 0 {
+			c.Voters = append(c.Voters, x.ID)
+		}
+		if x.Role&Outgoing != 0 {
+			c.VotersOutgoing = append(c.VotersOutgoing, x.ID)
+		}
+		if x.Role&Learner != 0 {
+			c.Learners = append(c.Learners, x.ID)
+		}
+		if x.Role&Demoted != 0 {
+			c.LearnersNext = append(c.LearnersNext, x.ID)
+		}
+	}
+	if len(c.VotersOutgoing) > 0 {
+		c.AutoLeave = new(true) // no other kind is proposed
+	}
+	return c
+}
+
+// withChange returns the members after a change: c has the resulting roles, added the new members.
+func (m *members) withChange(c *pb.ConfState, added *members) (members, error) {
+	n := members{highestID: max(m.highestID, added.highestID), rescued: max(m.rescued, added.rescued)}
+	for _, set := range []struct {
+		ids  []uint64
+		role Role
+	}{{c.Voters, Voter}, {c.VotersOutgoing, Outgoing}, {c.Learners, Learner}, {c.LearnersNext, Demoted}} {
+		for _, id := range set.ids {
+			x := n.find(id)
+			if x == nil {
+				from := m.find(id)
+				if from == nil {
+					from = added.find(id)
+				}
+				if from == nil {
+					return n, errMembers
+				}
+				n.list = append(n.list, Member{ID: id, Server: from.Server, Disk: from.Disk})
+				x = &n.list[len(n.list)-1]
+			}
+			x.Role |= set.role
+		}
+	}
+	slices.SortFunc(n.list, func(a, b Member) int { return int(a.ID) - int(b.ID) })
+	return n, nil
+}

@@ -1,0 +1,43 @@
+package raft
+
+import (
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// A copy is sent an entry that is well formed and makes the library panic: it removes all members. That ends this
+// copy, with an error. The server's other group goes on, and so do the other copies.
+func TestPanicOfTheLibraryEndsOneGroup(t *testing.T) {
+	w := newCluster(t)
+	w.pass(t, "at rest", w.settled)
+	leader, victim := w.leader(0), w.servers[2]
+	from, to := leader.host.Group(groupName(0)), victim.host.Group(groupName(0))
+	change := &pb.ConfChangeV2{}
+	for _, m := range from.Members() {
+		change.Changes = append(change.Changes, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &m.ID})
+	}
+	data, err := proto.Marshal(change)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := to.log.Last()
+	next := last.Index + 1
+	leader.host.send(from.findPeer(to.id), &part{kind: partMessage, group: from.name, to: to.id, from: from.id, message: &pb.Message{
+		Type: pb.MsgApp.Enum(), Term: &last.Term, LogTerm: &last.Term, Index: &last.Index, Commit: &next,
+		Entries: []*pb.Entry{{Type: pb.EntryConfChangeV2.Enum(), Term: &last.Term, Index: &next, Data: data}},
+	}})
+	w.cut[2][0] = true // the leader does not hear of an entry that it has never had
+	w.exchange(t)
+	w.cut[2][0] = false
+	if victim.machines[0].ended == nil || victim.host.Err() != nil {
+		t.Fatalf("the copy has ended with %v, its server with %v", victim.machines[0].ended, victim.host.Err())
+	}
+	for i := range simGroups {
+		if err := w.propose(w.leader(i), i); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.pass(t, "going on", func() bool { return w.stats.acked == simGroups && victim.machines[1].now.sum.count == 1 })
+}

@@ -1,0 +1,83 @@
+package raft
+
+import (
+	"testing"
+	"testing/cryptotest"
+)
+
+// An entry has reached all copies, and only the leader's disk has it. It is acknowledged when a second disk has it
+// too. Then all servers lose power, and it is there without the leader. [JC-80]
+func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
+	w := newCluster(t)
+	w.pass(t, "at rest", w.settled)
+	leader := w.leader(0)
+	if err := w.propose(leader, 0); err != nil {
+		t.Fatal(err)
+	}
+	w.deliverOnce(t) // the leader sends and writes it
+	for n := 1; n < 3; n++ {
+		s := w.servers[n]
+		for _, frame := range w.links[0][n] {
+			if err := s.host.Receive(leader.name, frame); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.links[0][n], s.batch = nil, s.host.Work() // its disk is slow
+	}
+	if w.exchange(t); w.stats.acked != 0 {
+		t.Fatal("an entry is acknowledged that only one disk has")
+	}
+	second := w.servers[1]
+	second.host.Written(second.batch, second.batch.Write())
+	second.batch = nil
+	if w.exchange(t); w.stats.acked != 1 {
+		t.Fatal("an entry is not acknowledged that two disks have")
+	}
+	for _, s := range w.servers[:3] {
+		w.stop(s, true)
+	}
+	for n := 1; n < 3; n++ {
+		if err := w.start(n); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.pass(t, "led again", func() bool { return w.leader(0) != nil })
+	if n := w.leader(0).machines[0].now.sum.count; n != 1 {
+		t.Errorf("the next leader has %d entries", n)
+	}
+}
+
+// With a sync_interval, N1 and N3 agree on an entry. N3 loses power and forgets it, and N1 is cut off. N2 and N3 are a
+// majority that lacks the entry: they elect nobody, and get it when N1 is heard again. [JC-80]
+func TestForgetfulMajorityElectsNobody(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 1)
+	w, err := newWorld(1, noDefect, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.pass(t, "at rest", w.settled)
+	leader, forgetful := w.leader(0), w.servers[2]
+	before := forgetful.disk.Clone()
+	w.cut[0][1] = true
+	if err := w.propose(leader, 0); err != nil {
+		t.Fatal(err)
+	}
+	if w.exchange(t); w.stats.acked != 1 {
+		t.Fatal("the entry is not acknowledged")
+	}
+	w.stop(forgetful, true)
+	forgetful.disk = before.Crash(w.rng) // nothing of the entry has reached it
+	for i := range w.servers {
+		w.cut[0][i], w.cut[i][0] = true, true
+	}
+	if err := w.start(2); err != nil {
+		t.Fatal(err)
+	}
+	ticks := 0
+	w.pass(t, "twenty seconds later", func() bool { ticks++; return ticks > 200 }) // fails if one leads without the entry
+	w.cut = [simServers][simServers]bool{}
+	w.pass(t, "at rest again", w.settled)
+	if n := forgetful.machines[0].now.sum.count; n != 1 {
+		t.Errorf("N3 has %d entries in the end", n)
+	}
+}

@@ -1,0 +1,50 @@
+package raft
+
+// A member is its disk: that holds its log and its vote, and the marks of peer.go ensure that one run
+// of it is believed at a time. The server's name is only its address. So a server that restarts under
+// another name stays the same member, and each host corrects the name on its own, without an entry.
+
+// DiskOf returns the identity of the disk that a server has now, and whether it can be reached.
+func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(server) }
+
+// Meet starts exchanging heartbeats with another server, which may be a member under a former name.
+func (h *Host) Meet(server string) { h.peer(server) }
+
+// noteRename is called when a peer is first heard with its disk, which may have had another name.
+func (h *Host) noteRename(p *peer) {
+	for _, former := range h.peers {
+		if former != p && former.disk == p.disk {
+			former.disk, former.gone = 0, true
+		}
+	}
+	for _, g := range h.groups {
+		if h.updateNames(&g.members) {
+			g.wake()
+		}
+	}
+}
+
+// updateNames gives members the names that their disks were last heard under, and reports whether any
+// has changed.
+func (h *Host) updateNames(m *members) (changed bool) {
+	for i := range m.list {
+		x := &m.list[i]
+		if name := h.serverOf(x.Disk); name != "" && name != x.Server {
+			x.Server, changed = name, true
+		}
+	}
+	return changed
+}
+
+// serverOf returns the server that has a disk, "" if none was heard with it.
+func (h *Host) serverOf(disk uint64) string {
+	if disk == h.self.disk {
+		return h.opt.Server
+	}
+	for _, p := range h.peers {
+		if p.disk == disk && disk != 0 {
+			return p.name
+		}
+	}
+	return ""
+}

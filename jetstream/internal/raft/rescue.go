@@ -1,0 +1,245 @@
+package raft
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+)
+
+// A group that has lost more than half of its members for good cannot elect a leader. Rescue lets a
+// surviving member go on alone, with everything in its log, agreed on or not. It appends an entry
+// after which the group has one member, whose ID is higher than all earlier ones.
+//
+// Members with a lower ID are left out: their machines may have different data at the same index.
+// Such a member learns that as soon as it contacts a current member, and so before it can be
+// elected, because it needs that member's vote. Its group ends with ErrLeftOut and stays in the
+// journal, so that it cannot be added again until its machine is out of the way (AbandonMember).
+//
+// Two members that cannot hear each other may both be rescued. When they meet, the one with the
+// higher number stays.
+
+// ErrLeftOut is why a group ends on a server when another one has gone on without it. It is an
+// ErrRemoved, but what the machine has must not be used in the group again.
+var ErrLeftOut = fmt.Errorf("%w, which has gone on without its copy", ErrRemoved)
+
+var errRescuing = errors.New("the group is about to go on alone")
+
+// rescueSpread is the range from which the ID of a rescued member is drawn.
+const rescueSpread = 1 << 20
+
+// Rescue lets this server's member of a group go on alone. It is refused while the group has a
+// leader or could elect one. The member leads soon after the next batch is written.
+func (h *Host) Rescue(name string) error {
+	g := h.Group(name)
+	if g == nil || h.err != nil {
+		return errors.Join(fmt.Errorf("group %s has no copy on this server that is open", name), h.err)
+	}
+	g.processReady()
+	if err := g.checkRescue(); err != nil {
+		return err
+	}
+	id := g.members.highestID + maxMembers + random()%rescueSpread // there may be new members in the log, not agreed on
+	if !validMember(id + rescueSpread) {
+		return fmt.Errorf("group %s has no numbers left for members", name)
+	}
+	self := Member{ID: id, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}
+	data, err := proto.Marshal(&pb.ConfChangeV2{Context: appendMembers(nil, &members{highestID: id, rescued: id, list: []Member{self}})})
+	if err != nil {
+		return fmt.Errorf("rescue group %s: %w", name, err)
+	}
+	s := g.saved
+	s.id, s.term, s.vote, s.commit, s.unsure = id, g.saved.term+1, 0, g.log.Last().Index+1, false
+	g.log.SetState(appendSaved(nil, &s))
+	e := journal.Entry{Mark: journal.Mark{Index: s.commit, Term: s.term}, Kind: byte(pb.EntryConfChangeV2), Data: data}
+	if err := g.log.Append([]journal.Entry{e}); err != nil {
+		return fmt.Errorf("rescue group %s: %w", name, err)
+	}
+	g.err, g.saved = errRescuing, s // nothing happens to it until that is written
+	h.staged.restarted = append(h.staged.restarted, g)
+	return nil
+}
+
+// LostPartner returns the server of the other voter if the group has two and that one is lost, or else "".
+// A majority of two is both, so this member has every committed entry, and a Rescue loses nothing.
+func (g *Group) LostPartner() string {
+	voters := slices.DeleteFunc(slices.Clone(g.members.list), func(m Member) bool { return m.Role == Learner })
+	own := slices.IndexFunc(voters, func(m Member) bool { return m.ID == g.id })
+	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.doubt != nil || g.checkRescue() != nil || g.mayHaveMoreVoters() {
+		return ""
+	}
+	return voters[1-own].Server
+}
+
+// mayHaveMoreVoters reports whether the log adds a voter in an entry that is not applied. Others may know
+// that it is committed, and have gone on without this member.
+func (g *Group) mayHaveMoreVoters() bool {
+	addsVoter := func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode }
+	for next, last := g.applied+1, g.log.Last().Index; next <= last; {
+		entries, err := g.log.Entries(next, last, MaxEntryBytes)
+		if err != nil {
+			return true
+		}
+		for _, e := range entries {
+			var c pb.ConfChangeV2
+			if e.Kind == byte(pb.EntryConfChangeV2) && (proto.Unmarshal(e.Data, &c) != nil || slices.ContainsFunc(c.GetChanges(), addsVoter)) {
+				return true
+			}
+		}
+		next += uint64(len(entries))
+	}
+	return false
+}
+
+// WasRescued reports whether the group has ever gone on without a majority.
+func (g *Group) WasRescued() bool { return g.members.rescued > 0 }
+
+// checkRescue returns why the group must not be rescued by this member, nil if it may.
+func (g *Group) checkRescue() error {
+	if leader := g.node.BasicStatus().Lead; g.err != nil || leader != 0 {
+		server := ""
+		if m := g.members.find(leader); m != nil {
+			server = m.Server
+		}
+		return errors.Join(fmt.Errorf("group %s needs no rescue: server %q leads it", g.name, server), g.err)
+	}
+	if g.catchUp.needed {
+		return fmt.Errorf("group %s: the copy on this server is not whole: it was about to get what it lacks", g.name)
+	}
+	if !g.lacksMajority() {
+		return fmt.Errorf("group %s needs no rescue: enough of its servers are there, or were a moment ago, and will elect", g.name)
+	}
+	return nil
+}
+
+// lostTicks is how long a server must be silent before its member counts as lost. A server that
+// merely restarts is back sooner.
+const lostTicks = 50
+
+// lacksMajority reports whether too many members are lost to elect a leader: half of them, or half of
+// those before a change that is not over.
+func (g *Group) lacksMajority() bool {
+	for _, role := range []Role{Voter, Outgoing} {
+		all, lost := 0, 0
+		for i := range g.members.list {
+			m := &g.members.list[i]
+			if m.Role&role == 0 {
+				continue
+			}
+			if all++; g.host.isLost(m) {
+				lost++
+			}
+		}
+		if all > 0 && 2*lost >= all {
+			return true
+		}
+	}
+	return false
+}
+
+// isLost reports whether a member has not been there for a while, or its server has another disk.
+func (h *Host) isLost(m *Member) bool {
+	if m.Server == h.opt.Server {
+		return m.Disk != h.self.disk
+	}
+	p := h.peer(m.Server)
+	return p.disk != 0 && p.disk != m.Disk || p.silent >= lostTicks
+}
+
+// beginAnew opens the group again after its log has begun anew.
+func (g *Group) beginAnew() {
+	h := g.host
+	h.groups = slices.DeleteFunc(h.groups, func(x *Group) bool { return x == g })
+	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
+	*g = Group{host: h, name: g.name, id: g.saved.id, machine: g.machine, log: g.log, saved: g.saved, installed: g.installed, wanted: g.wanted, dirty: g.dirty}
+	if err := g.start(); err != nil {
+		g.machine.End(err)
+	}
+}
+
+// applyRescue reduces the library's configuration to one member. Every copy does so when it applies
+// the rescue entry.
+func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
+	steps := []*pb.ConfChangeV2{{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: &alone}}}}
+	if g.members.isJoint() {
+		steps = slices.Insert(steps, 0, &pb.ConfChangeV2{}) // ends the change that was half done
+	}
+	for i := range g.members.list {
+		steps = append(steps, &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &g.members.list[i].ID}}})
+	}
+	for _, c := range steps {
+		g.callLibrary(func() error {
+			now = g.node.ApplyConfChange(c)
+			return nil
+		})
+	}
+	g.campaignTicks = electionTicks
+	return now
+}
+
+// rejectFormerMember tells a server that its member does not belong to the group any more, and whether
+// it was removed or left out.
+func (g *Group) rejectFormerMember(p *peer, from uint64) {
+	kind := partRemoved
+	if from < g.members.rescued {
+		kind = partLeftOut
+	}
+	g.host.send(p, &part{kind: kind, group: g.name, to: from, from: g.id})
+}
+
+// AskIfRemoved asks servers whether this member still belongs to the group. Their members are not known
+// here, so the question is addressed to this one. They respond only if it does not.
+func (g *Group) AskIfRemoved(servers []string) {
+	for _, server := range servers {
+		if server != g.host.opt.Server && g.err == nil {
+			g.host.send(g.host.peer(server), &part{kind: partAlive, group: g.name, to: g.id, from: g.id})
+		}
+	}
+}
+
+// endLeftOut ends the group because another member has gone on without this one. Its machine gets all
+// that is in the log: some of it may have been acknowledged.
+func (g *Group) endLeftOut() {
+	from := max(g.applied, g.installed) + 1
+	for g.err == nil && !g.catchUp.needed && from <= g.last {
+		list, err := g.log.Entries(from, g.last, maxAheadBytes)
+		if err != nil {
+			break // the machine keeps what it has got so far
+		}
+		for i := range list {
+			if e := &list[i]; e.Kind == byte(pb.EntryNormal) && len(e.Data) > 0 && err == nil {
+				if g.leads {
+					err = g.machine.Release(e.Index)
+				} else {
+					err = g.machine.Redo(e.Index, e.Data)
+				}
+			}
+		}
+		if err != nil {
+			break
+		}
+		from = list[len(list)-1].Index + 1
+	}
+	g.end(ErrLeftOut)
+}
+
+// AbandonMember records that the machine of this server's member is gone for good. The others may
+// add the server again, as a new member with a new machine.
+func (h *Host) AbandonMember(name string) error {
+	l := h.opt.Journal.Log(name)
+	if l == nil || h.Group(name) != nil || !validName(name) {
+		return nil
+	}
+	s, err := parseSaved(l.State())
+	if err == nil && !s.removed {
+		err = l.Reset(journal.Mark{}, appendSaved(nil, &saved{id: s.id, removed: true}))
+	}
+	if err != nil {
+		return fmt.Errorf("leave group %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,814 @@
+package raft
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/cryptotest"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// The simulation runs some servers with their groups in one goroutine: real journals on
+// disks that lose what was not synced, and a network that loses what it likes. Which of
+// all that could happen comes next is drawn from a seed, so a seed repeats exactly.
+
+const (
+	simServers = 4 // of which each group is on three
+	simGroups  = 2
+	simSteps   = 20_000
+)
+
+// server is one server of the simulation.
+type server struct {
+	name     string
+	disk     *vfs.Mem
+	faults   *vfs.Faults // the running server's view of it
+	machines [simGroups]*machine
+	host     *Host // nil while it is down
+	batch    *Batch
+	paused   int // steps
+	backup   *backup
+	setBack  bool // it has an old copy of its disk, and does not know yet
+}
+
+// backup is a copy of a server's disk.
+type backup struct {
+	disk     *vfs.Mem
+	machines [simGroups]amount
+}
+
+// defect is something planted that the simulation must find.
+type defect int
+
+const (
+	noDefect     defect = iota
+	lyingDisk           // answers before what was written is on the disk
+	keepsAhead          // a leader does not take back what was not agreed on
+	cutsTooMuch         // the log is cut before the machines have it on disk
+	keepsNumber         // an empty disk does
+	votesInDoubt        // a server that has forgotten something votes as if it had not
+	readsUnasked        // a leader answers reads without asking whether it still leads
+)
+
+type world struct {
+	rng     *rand.Rand
+	servers []*server
+	links   [simServers][simServers][][]byte
+	cut     [simServers][simServers]bool
+	truths  [simGroups]*truth
+	wants   [simGroups][]string
+	plant   defect
+	forgets bool // entries are confirmed before they are synced
+	calm    bool // nothing goes wrong any more
+	slow    bool // machines do some things elsewhere
+	errs    []error
+	steps   int
+	log     []string
+	stats   struct {
+		acked, reads, leaders, takenBack, installed, kills, powerCuts, blackouts, lostDisks, oldDisks, pauses, moves int
+	}
+}
+
+// logf notes what happens, for whoever looks into one seed.
+func (w *world) logf(format string, args ...any) {
+	if os.Getenv("MIDGE_CRASH_SEED") != "" {
+		w.log = append(w.log, fmt.Sprintf("\nstep %d: "+format, append([]any{w.steps}, args...)...))
+	}
+}
+
+func (w *world) problem(err error) { w.errs = append(w.errs, err) }
+
+// groupName returns the name of a group. Each step asks for those of the simulation.
+func groupName(i int) string {
+	if i < simGroups {
+		return [simGroups]string{"group-0", "group-1"}[i]
+	}
+	return fmt.Sprint("group-", i)
+}
+
+// wire is a server's transport.
+type wire struct {
+	w    *world
+	from int
+}
+
+func (x wire) Send(to string, frame []byte) {
+	i := slices.IndexFunc(x.w.servers, func(s *server) bool { return s.name == to })
+	if i == x.from {
+		x.w.problem(fmt.Errorf("%s sends to itself", to))
+	}
+	if x.w.cut[x.from][i] || !x.w.calm && x.w.rng.IntN(40) == 0 {
+		return
+	}
+	x.w.links[x.from][i] = append(x.w.links[x.from][i], slices.Clone(frame))
+}
+
+// unsynced is a disk that says that it has synced.
+type unsynced struct{ vfs.FS }
+
+type unsyncedFile struct{ vfs.File }
+
+func (u unsynced) Open(name string) (vfs.File, error) {
+	f, err := u.FS.Open(name)
+	return unsyncedFile{f}, err
+}
+
+func (u unsynced) Create(name string) (vfs.File, error) {
+	f, err := u.FS.Create(name)
+	return unsyncedFile{f}, err
+}
+
+func (unsyncedFile) Sync() error { return nil }
+
+func (w *world) journalOptions(fs vfs.FS) journal.Options {
+	return journal.Options{
+		Unsynced:    w.forgets,
+		Store:       file.Options{FS: fs, Dir: "journal", SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60000},
+		RecentBytes: 4000,
+	}
+}
+
+func (w *world) newMachine(s *server, i int, holds amount) *machine {
+	m := &machine{world: w, truth: w.truths[i], at: s.name + " " + groupName(i), now: holds, onDisk: holds, forgetful: w.plant == keepsAhead}
+	s.machines[i] = m
+	return m
+}
+
+// start starts a server on what is on its disk.
+func (w *world) start(n int) error {
+	s := w.servers[n]
+	s.faults = &vfs.Faults{FS: s.disk}
+	fs := vfs.FS(s.faults)
+	if w.plant == lyingDisk {
+		fs = unsynced{fs}
+	}
+	j, err := journal.Open(w.journalOptions(fs))
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
+	}
+	join := func(group string) Machine {
+		for i := range simGroups {
+			if group == groupName(i) {
+				return w.newMachine(s, i, amount{})
+			}
+		}
+		return nil
+	}
+	s.host, err = Open(Options{
+		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, AllCurrent: func() bool { return true },
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
+	}
+	w.logf("start %s disk %d run %d", s.name, s.host.self.disk%1000, len(s.host.runs))
+	for _, name := range s.host.Saved() {
+		for i := range simGroups {
+			if name == groupName(i) {
+				holds := amount{}
+				if m := s.machines[i]; m != nil {
+					holds = m.now
+				}
+				g, err := s.host.Restart(name, w.newMachine(s, i, holds))
+				if err != nil {
+					return fmt.Errorf("%s: %w", s.name, err)
+				}
+				if w.plant == votesInDoubt {
+					g.doubt = nil
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// stop is kill -9, or a loss of power, which may come during a write.
+func (w *world) stop(s *server, power bool) {
+	w.logf("stop %s power %v", s.name, power)
+	wreck := (*vfs.Mem)(nil)
+	if s.batch != nil && w.rng.IntN(2) == 0 {
+		left := w.rng.IntN(8)
+		s.faults.SetHook(func(int, vfs.Op, string) error {
+			if left--; left >= 0 {
+				return nil
+			}
+			if wreck == nil && power {
+				wreck = s.disk.Crash(w.rng)
+			} else if wreck == nil {
+				wreck = s.disk.Kill()
+			}
+			return errors.New("it is off")
+		})
+		_ = s.batch.Write()
+	}
+	switch {
+	case wreck != nil:
+		s.disk = wreck
+	case power:
+		s.disk = s.disk.Crash(w.rng)
+	default:
+		s.disk = s.disk.Kill()
+	}
+	s.host, s.batch = nil, nil
+	for i, m := range s.machines {
+		if m == nil {
+			continue
+		}
+		holds := m.now
+		if power {
+			holds = m.onDisk
+		}
+		w.newMachine(s, i, holds)
+	}
+	w.forgetFrames(s)
+}
+
+// forgetFrames loses what is on its way to and from a server.
+func (w *world) forgetFrames(s *server) {
+	n := slices.Index(w.servers, s)
+	for i := range w.servers {
+		w.links[n][i], w.links[i][n] = nil, nil
+	}
+}
+
+// healthy reports whether all copies that are wanted are there, and all know the members:
+// only then may one of the disks be lost.
+func (w *world) healthy() bool {
+	for i, want := range w.wants {
+		var list []Member
+		for _, name := range want {
+			s := w.servers[slices.IndexFunc(w.servers, func(s *server) bool { return s.name == name })]
+			if s.host == nil || s.setBack || s.host.Group(groupName(i)) == nil {
+				return false
+			}
+			g := s.host.Group(groupName(i))
+			m := g.members.findOnDisk(name, s.host.self.disk)
+			if m == nil || m.Role != Voter || g.doubt != nil || len(g.members.list) != len(want) || g.catchUp.needed || list != nil && !slices.Equal(list, g.members.list) {
+				return false
+			}
+			list = g.members.list
+		}
+	}
+	return true
+}
+
+// lose takes a server's disk away.
+func (w *world) lose(s *server) {
+	if !w.healthy() {
+		return
+	}
+	w.stats.lostDisks++
+	w.logf("%s loses its disk", s.name)
+	w.stop(s, false)
+	was := s.disk
+	s.disk, s.machines, s.backup, s.setBack = vfs.NewMem(), [simGroups]*machine{}, nil, false
+	if w.plant == keepsNumber {
+		w.pretend(s, was)
+	}
+}
+
+// pretend has an empty disk say that it is another one, with the same members.
+func (w *world) pretend(s *server, was *vfs.Mem) {
+	old, oerr := journal.Open(w.journalOptions(was))
+	j, err := journal.Open(w.journalOptions(s.disk))
+	if err := errors.Join(oerr, err); err != nil {
+		w.problem(err)
+		return
+	}
+	for _, name := range old.Names() {
+		l, err := j.Create(name)
+		state, base := old.Log(name).State(), journal.Mark{}
+		if validName(name) {
+			base = journal.Mark{Index: 1, Term: 1}
+			known, perr := parseSaved(state)
+			state = appendSaved(nil, &saved{id: known.id, term: 1, members: known.members, removed: known.removed})
+			err = errors.Join(err, perr)
+		}
+		if err := errors.Join(err, l.Reset(base, state)); err != nil {
+			w.problem(err)
+		}
+	}
+	if err := errors.Join(j.Take().Write(), j.Close()); err != nil {
+		w.problem(err)
+	}
+	w.trust(s.disk)
+}
+
+// trust has all others forget what they have heard of a disk.
+func (w *world) trust(disk *vfs.Mem) {
+	old, err := w.marks(disk.Clone())
+	if err != nil {
+		w.problem(err)
+		return
+	}
+	for _, o := range w.servers {
+		if o.host != nil {
+			o.host.heard = slices.DeleteFunc(o.host.heard, func(m mark) bool { return m.disk == old.self.disk })
+		}
+	}
+}
+
+// marks returns what a journal on a disk says of itself and of others.
+func (w *world) marks(disk *vfs.Mem) (*Host, error) {
+	j, err := journal.Open(w.journalOptions(disk))
+	if err != nil {
+		return nil, err
+	}
+	h := &Host{self: mark{place: j.Place()}}
+	own, oerr := j.Create(diskLog)
+	others, herr := j.Create(heardLog)
+	if err := errors.Join(oerr, herr); err != nil {
+		return nil, err
+	}
+	if len(own.State()) == 0 {
+		return h, nil // it has never been up
+	}
+	return h, errors.Join(h.readIdentity(own.State()), h.readHeard(others.State()))
+}
+
+// restore puts an old copy of a disk in the place of the disk, if the others have written
+// down that there was more. What they have not cannot be told.
+func (w *world) restore(s *server) error {
+	if s.backup == nil || !w.healthy() {
+		return nil
+	}
+	old, err := w.marks(s.backup.disk.Clone())
+	if err != nil {
+		return err
+	}
+	for _, o := range w.servers {
+		if o == s || !slices.ContainsFunc(w.wants[:], func(want []string) bool { return slices.Contains(want, o.name) }) {
+			continue // it has no vote
+		}
+		other, err := w.marks(o.disk.Crash(w.rng))
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(other.heard, func(m mark) bool { return m.disk == old.self.disk })
+		if i < 0 || old.hasMark(other.heard[i]) {
+			return nil
+		}
+	}
+	w.stats.oldDisks++
+	w.logf("%s gets an old disk", s.name)
+	w.stop(s, false)
+	s.disk, s.setBack = s.backup.disk.Clone(), true
+	for i := range s.machines {
+		w.newMachine(s, i, s.backup.machines[i])
+	}
+	return nil
+}
+
+func (w *world) save(s *server) {
+	s.backup = &backup{disk: s.disk.Clone()}
+	for i, m := range s.machines {
+		if m != nil {
+			s.backup.machines[i] = m.now
+		}
+	}
+}
+
+// work has a server do what it can, and begins to write.
+func (w *world) work(s *server) error {
+	if s.host == nil {
+		return nil
+	}
+	if b := s.host.Work(); b != nil {
+		s.batch = b
+	}
+	if err := s.host.Err(); errors.Is(err, ErrSetBack) {
+		// It comes back as somebody else, with nothing.
+		w.stop(s, false)
+		s.machines, s.setBack = [simGroups]*machine{}, false
+		_, err := journal.SetAside(s.disk, "journal")
+		return err
+	} else if err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
+	}
+	for i, m := range s.machines {
+		if m != nil && m.ended != nil {
+			if !errors.Is(m.ended, ErrRemoved) {
+				return fmt.Errorf("%s: group %d has ended: %w", s.name, i, m.ended)
+			}
+			s.machines[i] = nil
+		}
+	}
+	return nil
+}
+
+// publish has a leader work ahead.
+func (w *world) publish(s *server) error {
+	err := w.propose(s, w.rng.IntN(simGroups))
+	if errors.Is(err, ErrNotLeader) || errors.Is(err, ErrAhead) || errors.Is(err, ErrHandingOver) {
+		return nil
+	}
+	return err
+}
+
+func (w *world) propose(s *server, i int) error {
+	g := s.host.Group(groupName(i))
+	if g == nil {
+		return ErrNotLeader
+	}
+	return g.Propose(func(index uint64) []byte {
+		m := s.machines[i]
+		entry := fmt.Appendf(nil, "%d by %s, %d", index, s.name, w.rng.IntN(1000))
+		entry = append(entry, make([]byte, w.rng.IntN(200))...)
+		before := m.now.sum
+		if n := len(m.ahead); n > 0 {
+			before = m.ahead[n-1].sum
+		}
+		m.ahead = append(m.ahead, amount{index, before.add(entry)})
+		return entry
+	})
+}
+
+// read has a server that takes itself for the leader read from its machine.
+func (w *world) read(s *server, i int) {
+	g, m := s.host.Group(groupName(i)), s.machines[i]
+	if g == nil {
+		return
+	}
+	question, err := g.ConfirmLead()
+	if err != nil {
+		return
+	}
+	r := read{question: question, has: m.now.applied}
+	for _, index := range m.truth.acked {
+		r.acked = max(r.acked, index)
+	}
+	if m.reads = append(m.reads, r); w.plant == readsUnasked {
+		m.Confirm(question)
+	}
+}
+
+// sync puts the machines on disk, and cuts the log.
+func (w *world) sync(s *server) error {
+	for i, m := range s.machines {
+		g := s.host.Group(groupName(i))
+		if m == nil || g == nil || g.catchUp.needed {
+			continue
+		}
+		if w.plant != cutsTooMuch {
+			m.onDisk = m.now
+		}
+		if w.rng.IntN(2) == 0 {
+			if err := g.Synced(m.now.applied); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// deliver hands over the next frame of some link.
+func (w *world) deliver(n int) error {
+	s := w.servers[n]
+	from := w.rng.IntN(simServers)
+	if len(w.links[from][n]) == 0 {
+		return nil
+	}
+	frame := w.links[from][n][0]
+	w.links[from][n] = w.links[from][n][1:]
+	if w.cut[from][n] {
+		return nil
+	}
+	return s.host.Receive(w.servers[from].name, frame)
+}
+
+func (w *world) step() error {
+	n := w.rng.IntN(simServers)
+	s := w.servers[n]
+	if s.paused > 0 && !w.calm {
+		s.paused--
+		return nil
+	}
+	if s.host == nil {
+		if w.calm || w.rng.IntN(100) == 0 {
+			return w.start(n)
+		}
+		return nil
+	}
+	var err error
+	switch k := w.rng.IntN(1000); {
+	case k < 40:
+		s.host.Tick()
+	case k < 700:
+		err = w.deliver(n)
+	case k < 850:
+		if b := s.batch; b != nil {
+			s.batch = nil
+			s.host.Written(b, b.Write())
+		}
+	case k < 930:
+		if !w.calm {
+			err = w.publish(s)
+		}
+		if !w.calm && k%8 == 0 {
+			w.read(s, k/8%simGroups)
+		}
+	case k < 940:
+		err = w.sync(s)
+	case k < 941:
+		err = s.host.opt.Journal.Maintain()
+	case k < 950:
+		for _, g := range slices.Clone(s.host.groups) {
+			g.Retry()
+		}
+	case w.calm:
+	case k < 954:
+		if w.rng.IntN(4) == 0 {
+			err = w.trouble(n)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
+	}
+	return w.work(s)
+}
+
+// trouble returns what may go wrong.
+func (w *world) trouble(n int) error {
+	s := w.servers[n]
+	k := w.rng.IntN(100)
+	if w.plant == keepsNumber && w.rng.IntN(3) == 0 {
+		k = 56 // more of what the defect is about
+	}
+	switch {
+	case k < 8:
+		w.stats.kills++
+		w.stop(s, false)
+	case k < 14:
+		if w.forgets && !w.healthy() {
+			return nil // what the others have is all that there is
+		}
+		if w.forgets && w.rng.IntN(3) == 0 { // it ends in good order before
+			if err := s.host.End(); err != nil {
+				return err
+			}
+		}
+		w.stats.powerCuts++
+		w.stop(s, true)
+	case k < 16:
+		w.stats.blackouts++
+		for _, o := range w.servers {
+			if o.host != nil {
+				w.stop(o, true)
+			}
+		}
+		for _, t := range w.truths {
+			t.forgiven = w.forgets
+		}
+	case k < 36: // a link, or a whole server
+		to := w.rng.IntN(simServers)
+		w.cut[n][to] = !w.cut[n][to]
+		if w.rng.IntN(2) == 0 {
+			w.cut[to][n] = w.cut[n][to]
+		}
+	case k < 50:
+		w.cut = [simServers][simServers]bool{}
+	case k < 56:
+		w.stats.pauses++
+		s.paused = w.rng.IntN(2000)
+	case k < 60:
+		w.lose(s)
+	case k < 70:
+		w.save(s)
+	case k < 78:
+		return w.restore(s)
+	case k < 84:
+		w.stats.moves++
+		w.want(w.rng.IntN(simGroups))
+	case k < 90:
+		if g := s.host.Group(groupName(w.rng.IntN(simGroups))); g != nil {
+			_ = g.HandOver("") // where nobody can take over it goes on
+		}
+	case k < 94:
+		s.host.NoteGone(w.servers[w.rng.IntN(simServers)].name)
+	}
+	return nil
+}
+
+// want draws the servers that a group shall be on.
+func (w *world) want(i int) {
+	if !w.healthy() {
+		return
+	}
+	w.wants[i] = nil
+	for _, n := range w.rng.Perm(simServers)[:3] {
+		w.wants[i] = append(w.wants[i], w.servers[n].name)
+	}
+}
+
+// tell tells all copies where the group shall be, as the list of streams will.
+func (w *world) tell() {
+	for _, s := range w.servers {
+		for i := range simGroups {
+			if s.host == nil {
+				continue
+			}
+			if g := s.host.Group(groupName(i)); g != nil && !slices.Equal(g.wanted, w.wants[i]) {
+				g.Want(w.wants[i])
+			}
+		}
+	}
+}
+
+// settled reports whether all groups have come to rest with the same in all copies.
+func (w *world) settled() bool {
+	if !w.healthy() || slices.ContainsFunc(w.servers, func(s *server) bool { return s.host == nil }) {
+		return false
+	}
+	for i, want := range w.wants {
+		for _, s := range w.servers {
+			g := s.host.Group(groupName(i))
+			if !slices.Contains(want, s.name) {
+				if g != nil {
+					return false
+				}
+				continue
+			}
+			if !g.resting || s.machines[i].now.sum != w.truths[i].at(w.truths[i].top()) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// String shows where everybody is.
+func (w *world) String() string {
+	var b strings.Builder
+	for _, s := range w.servers {
+		for i := range simGroups {
+			if s.host == nil {
+				fmt.Fprintf(&b, "\n%s is down", s.name)
+				break
+			}
+			g := s.host.Group(groupName(i))
+			if g == nil {
+				fmt.Fprintf(&b, "\n%s %s: none", s.name, groupName(i))
+				continue
+			}
+			st := g.node.Status()
+			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, rests %v; log %d to %d, commit %d, applied %d, machine %d; want %v, members %v; %+v; doubt %+v",
+				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.resting, g.log.Base().Index, g.last, st.GetCommit(), g.applied,
+				g.installed, g.wanted, g.members.list, g.catchUp, g.doubt)
+		}
+	}
+	return b.String()
+}
+
+// newWorld starts all servers, and founds the groups.
+func newWorld(seed uint64, plant defect, forgets bool) (*world, error) {
+	w := &world{rng: rand.New(rand.NewPCG(seed, 3)), plant: plant, forgets: forgets, calm: true}
+	for i := range simServers {
+		w.servers = append(w.servers, &server{name: fmt.Sprint("N", i+1), disk: vfs.NewMem()})
+	}
+	for i := range w.truths {
+		w.truths[i] = &truth{name: groupName(i), acked: map[uint64]uint64{}}
+		for _, s := range w.servers[:3] {
+			w.wants[i] = append(w.wants[i], s.name)
+		}
+	}
+	for i := range w.servers {
+		if err := w.start(i); err != nil {
+			return w, err
+		}
+	}
+	for i := range simGroups {
+		if _, err := w.servers[i].host.Found(groupName(i), w.newMachine(w.servers[i], i, amount{})); err != nil {
+			return w, err
+		}
+	}
+	return w, nil
+}
+
+// simulate runs one history: trouble begins when the groups are complete, and ends after
+// some steps. Then everything has to become well.
+func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error) {
+	w, err := newWorld(seed, plant, forgets)
+	if err != nil {
+		return w, err
+	}
+	w.slow = true
+	for n := 0; n < steps || !w.settled(); n++ {
+		if w.calm && w.healthy() && n < steps {
+			w.calm = false
+		}
+		if n == steps {
+			w.calm, w.cut = true, [simServers][simServers]bool{}
+		}
+		if n > steps+300_000 {
+			return w, fmt.Errorf("does not heal:%s", w)
+		}
+		if n%50 == 0 {
+			w.tell()
+		}
+		w.steps = n
+		if err := w.step(); err != nil {
+			return w, fmt.Errorf("step %d: %w", n, err)
+		}
+		if len(w.errs) > 0 {
+			return w, fmt.Errorf("step %d: %w", n, w.errs[0])
+		}
+	}
+	return w, w.judge()
+}
+
+// judge looks whether all that was acknowledged is in all copies.
+func (w *world) judge() error {
+	for i, want := range w.wants {
+		t := w.truths[i]
+		for _, index := range t.acked {
+			if index > t.top() {
+				return fmt.Errorf("entry %d was acknowledged, and %s ends at %d", index, t.name, t.top())
+			}
+		}
+		for _, s := range w.servers {
+			if slices.Contains(want, s.name) && s.machines[i].now.sum != t.at(t.top()) {
+				return fmt.Errorf("%s: %s has %v in the end, want %v", s.name, t.name, s.machines[i].now, t.at(t.top()))
+			}
+		}
+	}
+	return nil
+}
+
+// Whatever happens to servers, disks and the network: what was acknowledged stays, all
+// copies become the same, and groups that nobody uses come to rest. [JC-44] [JC-80] [JC-97]
+func TestNothingAcknowledgedIsLost(t *testing.T) {
+	from, to := testutil.Seeds(20)
+	runSeeds(t, from, to, false)
+}
+
+// Where entries are confirmed before they are synced, a server that loses power alone costs nothing, and when
+// all lose it at once they agree on what is left.
+func TestServersThatForget(t *testing.T) {
+	from, to := testutil.Seeds(10)
+	runSeeds(t, from, to, true)
+}
+
+func runSeeds(t *testing.T, from, to uint64, forgets bool) {
+	t.Helper()
+	seeds := []uint64{}
+	for seed := from; seed < to; seed++ {
+		seeds = append(seeds, seed)
+	}
+	if from == 0 && to == 20 && !forgets { // each of these has found a fault, and thousands of others had not
+		seeds = append(seeds, 50013279, 50020272, 50034191, 50019328, 64044245, 71022395)
+	} else if from == 0 && to == 10 && forgets {
+		seeds = append(seeds, 64026151)
+	}
+	total := &world{}
+	for _, seed := range seeds {
+		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
+		w, err := simulate(seed, simSteps, noDefect, forgets)
+		if err != nil {
+			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d tells how it came to this)%s", seed, err, seed, strings.Join(w.log, ""))
+		}
+		a, b := &total.stats, &w.stats
+		a.acked, a.leaders, a.takenBack, a.installed = a.acked+b.acked, a.leaders+b.leaders, a.takenBack+b.takenBack, a.installed+b.installed
+		a.kills, a.powerCuts, a.blackouts, a.pauses = a.kills+b.kills, a.powerCuts+b.powerCuts, a.blackouts+b.blackouts, a.pauses+b.pauses
+		a.lostDisks, a.oldDisks, a.moves, a.reads = a.lostDisks+b.lostDisks, a.oldDisks+b.oldDisks, a.moves+b.moves, a.reads+b.reads
+	}
+	t.Logf("seeds %d to %d: %+v", from, to-1, total.stats)
+}
+
+// The simulation would notice: each of these defects, planted, is found within a few
+// histories.
+func TestPlantedDefectsAreFound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes a while with the race detector")
+	}
+	for _, x := range []struct {
+		plant defect
+		what  string
+	}{
+		{lyingDisk, "a disk that has not synced what it says"},
+		{keepsAhead, "a former leader that keeps what was not agreed on"},
+		{readsUnasked, "a former leader that answers reads"},
+		{cutsTooMuch, "a log that is cut before the machine is on disk"},
+		{keepsNumber, "a server that has lost its disk, and votes as who it was"},
+		{votesInDoubt, "a server that has lost power, and votes for whoever has more than is left to it"},
+	} {
+		err := error(nil)
+		seed := uint64(0)
+		for ; seed < 60 && err == nil; seed++ {
+			cryptotest.SetGlobalRandom(t, seed)
+			_, err = simulate(seed, simSteps, x.plant, x.plant == votesInDoubt)
+		}
+		if err == nil {
+			t.Errorf("%s was not found", x.what)
+			continue
+		}
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		t.Logf("%s: found with seed %d: %s", x.what, seed-1, first)
+	}
+}

@@ -1,0 +1,234 @@
+package reconcile
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+)
+
+// The delay before an account's streams that do not agree are reconciled again doubles from the
+// first to the second.
+const (
+	minDelay = 50 * time.Millisecond
+	maxDelay = 10 * time.Second
+)
+
+// State is how far a stream is from agreeing with its assignment.
+type State uint8
+
+// The states.
+const (
+	Agreed   State = iota
+	Starting       // the server cannot tell yet
+	Waiting        // for another server, an account or an operator
+	Failed         // a step has failed on this server
+)
+
+// Result is the outcome of reconciling a stream once.
+type Result struct {
+	State State
+	Why   string
+	// Missing is set if the stream is not open on this server, and NoAccount if that is for lack of its account.
+	Missing, NoAccount bool
+}
+
+// Status is the last result of a stream that does not agree.
+type Status struct {
+	meta.Key
+	Result
+	Since time.Time // when State began
+}
+
+// Loop reconciles streams until they agree with their assignments. Each account has its own goroutine
+// while it has work, so one that waits delays no other. Its methods never wait, and any goroutine may
+// call them.
+type Loop struct {
+	// Immutable after construction; both are required.
+	Go func(name string, f func())
+	// Reconcile takes all steps that are possible now, and returns a result for each stream.
+	Reconcile func(account string, streams []string) []Result
+
+	mu       sync.Mutex // guards the fields below, and the accounts
+	running  bool
+	accounts map[string]*account // those with work or a status
+}
+
+// account is the work for the streams of one account.
+type account struct {
+	queue   []string
+	queued  map[string]bool
+	changed bool // the queue has a stream from Add
+	working bool // it has a goroutine
+	busy    bool // which works on a stream from Add
+	pending map[string]Status
+	delay   time.Duration
+	timer   *time.Timer // nil unless it is set
+}
+
+// Start begins the work. Until then streams are only queued.
+func (l *Loop) Start() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running = true
+	for name, a := range l.accounts {
+		l.wakeLocked(name, a)
+	}
+}
+
+// Stop ends the retries. It does not wait for a Reconcile that is under way.
+func (l *Loop) Stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running = false
+	for _, a := range l.accounts {
+		a.stopTimer()
+	}
+}
+
+// Add queues a stream whose assignment or local state has changed.
+func (l *Loop) Add(k meta.Key) { l.enqueue(k, true) }
+
+// Retry queues a stream that is not known to have changed: IsSettled ignores it.
+func (l *Loop) Retry(k meta.Key) { l.enqueue(k, false) }
+
+func (l *Loop) enqueue(k meta.Key, changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a := l.accounts[k.Account]
+	if a == nil {
+		if l.accounts == nil {
+			l.accounts = make(map[string]*account)
+		}
+		a = &account{queued: make(map[string]bool), pending: make(map[string]Status)}
+		l.accounts[k.Account] = a
+	}
+	a.push(k.Stream)
+	a.changed = a.changed || changed
+	l.wakeLocked(k.Account, a)
+}
+
+func (a *account) push(stream string) {
+	if !a.queued[stream] {
+		a.queued[stream], a.queue = true, append(a.queue, stream)
+	}
+}
+
+func (a *account) stopTimer() {
+	if a.timer != nil {
+		a.timer.Stop()
+		a.timer = nil
+	}
+}
+
+func (l *Loop) wakeLocked(name string, a *account) {
+	if l.running && !a.working && len(a.queue) > 0 {
+		a.working = true
+		l.Go("jetstream reconcile", func() { l.work(name, a) })
+	}
+}
+
+// work reconciles an account's queued streams until there are none.
+func (l *Loop) work(name string, a *account) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.running && len(a.queue) > 0 {
+		streams := a.queue
+		a.queue, a.queued, a.busy, a.changed = nil, make(map[string]bool), a.changed, false
+		l.mu.Unlock()
+		results := l.Reconcile(name, streams)
+		l.mu.Lock()
+		a.busy = false
+		for i, stream := range streams {
+			a.record(meta.Key{Account: name, Stream: stream}, results[i])
+		}
+		l.scheduleLocked(name, a)
+	}
+	if a.working = false; len(a.pending)+len(a.queue) == 0 {
+		delete(l.accounts, name)
+	}
+}
+
+// record keeps a result. A stream that has just begun to disagree is tried again soon.
+func (a *account) record(k meta.Key, r Result) {
+	old, known := a.pending[k.Stream]
+	switch {
+	case r.State == Agreed:
+		delete(a.pending, k.Stream)
+	case known && old.State == r.State:
+		a.pending[k.Stream] = Status{k, r, old.Since}
+	default:
+		a.pending[k.Stream] = Status{k, r, time.Now()}
+		a.stopTimer()
+		a.delay = 0
+	}
+}
+
+// scheduleLocked sets the timer for the streams that do not agree, unless it is set.
+func (l *Loop) scheduleLocked(name string, a *account) {
+	if len(a.pending) == 0 {
+		a.stopTimer()
+	}
+	if len(a.pending) == 0 || a.timer != nil || !l.running {
+		return
+	}
+	a.delay = min(max(2*a.delay, minDelay), maxDelay)
+	var timer *time.Timer
+	timer = time.AfterFunc(a.delay, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if a.timer != timer {
+			return // it was stopped too late
+		}
+		a.timer = nil
+		for stream := range a.pending {
+			a.push(stream)
+		}
+		l.wakeLocked(name, a)
+	})
+	a.timer = timer
+}
+
+// IsSettled reports whether each change has been reconciled once, and no stream is Starting.
+func (l *Loop) IsSettled() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, a := range l.accounts {
+		if a.changed || a.busy {
+			return false
+		}
+		for _, s := range a.pending {
+			if s.State == Starting {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// Status returns the last result of a stream. Its State is Agreed if there is none.
+func (l *Loop) Status(k meta.Key) Status {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if a := l.accounts[k.Account]; a != nil {
+		return a.pending[k.Stream]
+	}
+	return Status{}
+}
+
+// Pending returns the streams that do not agree, sorted by account and name.
+func (l *Loop) Pending() (list []Status) {
+	l.mu.Lock()
+	for _, a := range l.accounts {
+		for _, s := range a.pending {
+			list = append(list, s)
+		}
+	}
+	l.mu.Unlock()
+	slices.SortFunc(list, func(a, b Status) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream))
+	})
+	return list
+}

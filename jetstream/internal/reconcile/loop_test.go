@@ -1,0 +1,83 @@
+package reconcile
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+)
+
+// newLoop returns a loop that gives all streams of an account the same result.
+func newLoop(t *testing.T, result func(account string) Result) *Loop {
+	workers := new(group.Group)
+	l := &Loop{Go: workers.Go, Reconcile: func(account string, streams []string) []Result {
+		return slices.Repeat([]Result{result(account)}, len(streams))
+	}}
+	t.Cleanup(func() { l.Stop(); workers.Wait() })
+	return l
+}
+
+// A stream is tried less and less often, is named meanwhile, and is left alone once it agrees.
+func TestLoopBacksOffUntilAgreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var tries atomic.Int32
+		var agreed atomic.Bool
+		l := newLoop(t, func(string) Result {
+			if tries.Add(1); agreed.Load() {
+				return Result{}
+			}
+			return Result{State: Failed, Why: "disk full"}
+		})
+		k, began := meta.Key{Account: "A", Stream: "S"}, time.Now()
+		l.Add(k)
+		if synctest.Wait(); tries.Load() != 0 || l.IsSettled() {
+			t.Fatal("it works before Start")
+		}
+		l.Start()
+		<-time.After(time.Minute)
+		if n := tries.Load(); n != 13 { // at once, 8 times with a doubled delay, and every 10 s
+			t.Errorf("%d tries in a minute", n)
+		}
+		if p := l.Pending(); len(p) != 1 || p[0].Key != k || p[0].Why != "disk full" || !p[0].Since.Equal(began) || !l.IsSettled() {
+			t.Errorf("pending: %+v", p)
+		}
+		agreed.Store(true)
+		<-time.After(time.Hour)
+		if n := tries.Load(); n != 14 || l.Status(k).State != Agreed || len(l.Pending()) != 0 {
+			t.Errorf("%d tries, pending: %+v", n, l.Pending())
+		}
+	})
+}
+
+// An account that waits delays no other, and a change that comes meanwhile is not lost.
+func TestLoopKeepsAccountsApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow, quick atomic.Int32
+		release := make(chan struct{})
+		l := newLoop(t, func(account string) Result {
+			if account == "SLOW" {
+				slow.Add(1)
+				<-release
+			} else {
+				quick.Add(1)
+			}
+			return Result{}
+		})
+		l.Start()
+		l.Add(meta.Key{Account: "SLOW", Stream: "S"})
+		synctest.Wait()
+		l.Add(meta.Key{Account: "SLOW", Stream: "S"})
+		l.Add(meta.Key{Account: "QUICK", Stream: "S"})
+		if synctest.Wait(); slow.Load() != 1 || quick.Load() != 1 || l.IsSettled() {
+			t.Errorf("while one waits: %d and %d passes", slow.Load(), quick.Load())
+		}
+		close(release)
+		if synctest.Wait(); slow.Load() != 2 || !l.IsSettled() {
+			t.Errorf("afterwards: %d passes", slow.Load())
+		}
+	})
+}

@@ -1,0 +1,227 @@
+package reconcile
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+)
+
+// Local is what a server has under the name of a stream.
+type Local struct {
+	Server string // the name of this server
+	// MetaCurrent is set if the meta group has a leader and this server has caught up with it.
+	MetaCurrent bool
+	// Account is set if the account is loaded and has JetStream. Its streams are open only then.
+	Account bool
+	// ID is that of the open stream, "" if there is none. Without Account it is that of a deleted
+	// stream whose files are still here.
+	ID string
+	// Replica is set if the open stream is replicated.
+	Replica *Replica
+	// Offline is why a stream on disk is not open, and Cause classifies that.
+	Offline string
+	Cause   Cause
+	// Superseded is set if a newer stream has the name or subjects of the one that is open or offline here.
+	Superseded bool
+	// Remains is set if quarantined or offline data is here that is known to be deleted.
+	Remains bool
+	// Unconfirmed is set if a stream on disk is held back, since it may be left of a create that failed.
+	Unconfirmed bool
+	// Withdrawn is set if the assignment is that of a create which this server has given up.
+	Withdrawn bool
+	// Migrated is set if a replica of a former nats-server cluster waits here (jetstream/internal/migrate).
+	Migrated bool
+}
+
+// Cause is why a stream is offline, as far as the reconciler can do something about it.
+type Cause uint8
+
+// The causes.
+const (
+	Other      Cause = iota
+	NameTaken        // the assignment is for another stream, or another server
+	Unassigned       // there was no assignment when the replica was opened
+)
+
+// Replica is the state of an open replica.
+type Replica struct {
+	Group   string
+	Members []string // the servers that its group was told to have
+	Removed bool     // from its group
+	LeftOut bool     // the group has gone on without it, so its data may differ
+	Failed  bool     // and is due to be reopened
+	Leads   bool
+	// Leaderless is set if it has known no leader for longer than an election takes.
+	Leaderless bool
+	// PartnerRemoved is set if it is one of two voters, and the other is lost and removed from the cluster.
+	PartnerRemoved bool
+	// Of a leader: for how long it has been the only member, and the result of Difference.
+	Alone      time.Duration
+	Difference string
+}
+
+// Action is the kind of a step.
+type Action uint8
+
+// The actions. All but Done and Wait change something on this server or in the assignment.
+const (
+	Done               Action = iota // the assignment and the local state agree
+	Wait                             // only another server or an operator can go on
+	LoadAccount                      // from the resolver, if there is one
+	Delete                           // the open stream and its files
+	DeleteFiles                      // of a stream that is not open
+	DeleteRemains                    // see Local.Remains
+	Drop                             // the replica of a group that was dissolved without it
+	Settle                           // serve or discard an unconfirmed stream
+	Unassign                         // a stream whose create was given up
+	GoOnAlone                        // as the only member of the group, which loses nothing
+	Create                           // an empty replica, for the group to add
+	Recreate                         // an unreplicated memory stream that has ended with its server
+	Recover                          // open an offline stream
+	Reopen                           // a failed replica
+	Replace                          // quarantine the replica, and create one if it is assigned here
+	Quarantine                       // the directory of an offline stream
+	Retire                           // quarantine a stream that has a successor
+	QuarantineMigrated               // the replica of a former cluster, since another one was chosen
+	Bootstrap                        // the group, from the unreplicated stream
+	SetMembers                       // tell the group which servers it should have
+	Complete                         // assign the replicas that are lacking to other servers
+	Dissolve                         // the group, and go on unreplicated
+)
+
+// Step is what to do next. Why names what does not agree until it is done.
+type Step struct {
+	Action Action
+	Why    string
+}
+
+// dissolveDelay gives the members that were removed last time to hear of it from their group.
+const dissolveDelay = 200 * time.Millisecond
+
+// Next returns the next step for a stream. want is its assignment, nil if there is none: that never
+// deletes anything, since the meta group's files may have been lost.
+func Next(want *meta.Listing, have *Local) Step {
+	deleted := want != nil && have.ID != "" && want.Deletes(have.ID)
+	switch {
+	case have.Unconfirmed && have.MetaCurrent:
+		return Step{Settle, "it has no assignment"}
+	case have.Unconfirmed:
+		return Step{Wait, "it is empty and has no assignment, and is not served until there is a meta leader"}
+	case have.Withdrawn:
+		return Step{Unassign, "its create has failed, and it is still assigned"}
+	case deleted && have.Account:
+		return Step{Delete, "it was deleted and is still open"}
+	case deleted:
+		return Step{DeleteFiles, "it was deleted and its files are still here"}
+	case have.Remains:
+		return Step{DeleteRemains, "files of a deleted stream are still here"}
+	case have.Replica != nil && want != nil && want.ID == have.ID && want.Drops(have.Replica.Group, have.Server):
+		return Step{Drop, "its replica was dropped and is still open"}
+	case have.Replica != nil && have.Replica.Failed:
+		return Step{Reopen, "its replica has failed"}
+	case have.Superseded && have.MetaCurrent:
+		return Step{Retire, "a newer stream has its name or subjects"}
+	case have.Superseded:
+		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
+	case want != nil && have.Cause == Unassigned: // also if it is assigned elsewhere, or deleted: opening it settles that
+		return Step{Recover, "it is offline: " + have.Offline}
+	case want == nil || want.Settings == nil:
+		return Step{}
+	}
+	assigned := slices.Contains(want.Members, have.Server)
+	switch {
+	case have.Replica != nil:
+		return nextForReplica(want, have, assigned)
+	case !assigned && (have.ID != want.ID || want.Holder != have.Server || want.Group == ""):
+		return Step{} // a stream that is moving away still has to bootstrap its group
+	case !have.Account:
+		return Step{LoadAccount, "its account is unknown or has no JetStream"}
+	case have.ID != "":
+		return nextForUnreplicated(want, have)
+	}
+	return nextForMissing(want, have)
+}
+
+// nextForMissing is Next for a stream that is assigned to this server and not open.
+func nextForMissing(want *meta.Listing, have *Local) Step {
+	switch {
+	case have.Migrated && (want.Group == "" || want.Holder == have.Server):
+		return Step{} // jetstream/internal/migrate opens it
+	case have.Migrated:
+		return Step{QuarantineMigrated, "a replica of a former cluster is in its place"}
+	case have.Cause == NameTaken && want.Group == "": // it may have been assigned to this server's former name
+		return Step{Recover, "it is offline: " + have.Offline}
+	case have.Cause == NameTaken && want.Group != "":
+		return Step{Quarantine, "another stream's directory is in its place"}
+	case have.Offline != "":
+		return Step{Wait, "it is offline: " + have.Offline}
+	case want.Group != "":
+		return Step{Create, "its replica is missing"}
+	case want.Settings.Storage != api.MemoryStorage:
+		return Step{Wait, "it is not on the disk: restore the directory, or delete the stream"}
+	case !have.MetaCurrent: // it may have been deleted meanwhile
+		return Step{Wait, "it was in memory, and cannot be created again without a meta leader"}
+	}
+	return Step{Recreate, "it was in memory and has ended"}
+}
+
+// nextForUnreplicated is Next for an open stream that has no group.
+func nextForUnreplicated(want *meta.Listing, have *Local) Step {
+	switch {
+	case have.ID != want.ID:
+		return Step{Wait, "another stream of its name is open"} // until the meta leader has refused that one
+	case want.Group == "":
+		return Step{}
+	case want.Holder == have.Server:
+		return Step{Bootstrap, "its group does not exist yet"}
+	}
+	return Step{Wait, "it is open without a group, which another server bootstraps"}
+}
+
+// nextForReplica is Next for an open replica.
+func nextForReplica(want *meta.Listing, have *Local, assigned bool) Step {
+	r := have.Replica
+	switch {
+	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed: // its peers have lost their disks
+		return Step{Replace, "another stream has taken its name"}
+	case want.Group == "" && assigned:
+		return nextForLeader(want, have) // the group was being dissolved
+	case r.Removed && !r.LeftOut && !assigned:
+		return Step{Delete, "its replica was removed from the group and is still open"}
+	case want.Group == "" && want.ID != have.ID && !r.Removed:
+		return Step{Wait, "another stream of its name is open"}
+	case r.LeftOut || r.Group != want.Group:
+		return Step{Replace, "its group has gone on without the replica"}
+	case !slices.Equal(r.Members, want.Members):
+		return Step{SetMembers, "its group has not been told of the assignment"}
+	case assigned && r.PartnerRemoved:
+		return Step{GoOnAlone, "the server of its other replica was removed"}
+	case !assigned && !r.Leads:
+		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
+	}
+	return nextForLeader(want, have)
+}
+
+// nextForLeader returns what is left to do for a group, which only its leader does.
+func nextForLeader(want *meta.Listing, have *Local) Step {
+	r := have.Replica
+	single := want.Settings.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})
+	switch {
+	case !r.Leads:
+		return Step{}
+	case single && r.Difference == "" && r.Alone >= dissolveDelay:
+		return Step{Dissolve, "it has one replica and still has a group"}
+	case len(want.Members) < want.Settings.Replicas:
+		return Step{Complete, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.Settings.Replicas)}
+	case want.Former != nil && want.Holder != "":
+		return Step{Complete, "no second replica has all that was migrated"}
+	case r.Difference != "":
+		return Step{Wait, r.Difference}
+	case single:
+		return Step{Wait, "it has one replica and still has a group"}
+	}
+	return Step{}
+}

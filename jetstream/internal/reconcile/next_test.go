@@ -1,0 +1,136 @@
+package reconcile
+
+import (
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// assign returns the assignment of the stream with the ID "id". N2 bootstraps its group, if it has one.
+func assign(group string, replicas int, servers []string, with ...func(l *meta.Listing)) *meta.Listing {
+	l := &meta.Listing{Stream: &meta.Stream{ID: "id", Group: group, Members: servers}, Settings: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage}}
+	if group != "" {
+		l.Holder = "N2"
+	}
+	for _, f := range with {
+		f(l)
+	}
+	return l
+}
+
+// Each row is seen from the server N1.
+func TestNext(t *testing.T) {
+	var (
+		here, other = []string{"N1"}, []string{"N2"}
+		all, others = []string{"N1", "N2", "N3"}, []string{"N2", "N3", "N4"}
+		bootstraps  = func(l *meta.Listing) { l.Holder = "N1" }
+		inMemory    = func(l *meta.Listing) { l.Settings.Storage = api.MemoryStorage }
+		replaces    = func(l *meta.Listing) { l.Replaces = "old" }
+		dissolved   = func(l *meta.Listing) { l.Dissolved = []string{"former"} }
+		migrated    = func(l *meta.Listing) { l.Former = new(layout.Former) }
+		deleted     = &meta.Listing{Stream: &meta.Stream{ID: "id", Members: all}}
+		r1, r3      = assign("", 1, here), assign("G", 3, all)
+		nothing     = Local{Account: true}
+		open        = func(id string) Local { return Local{Account: true, ID: id} }
+		offline     = func(c Cause) Local { return Local{Account: true, Offline: "why", Cause: c} }
+		replica     = func(id string, r Replica) Local { return Local{Account: true, ID: id, Replica: &r} }
+	)
+	for _, c := range []struct {
+		name string
+		want *meta.Listing
+		have Local
+		next Action
+	}{
+		{"no assignment deletes nothing", nil, open("id"), Done},
+		{"nor a replica", nil, replica("id", Replica{Group: "G", Removed: true}), Done},
+		{"left of a create", r3, Local{Account: true, Unconfirmed: true}, Wait},
+		{"and there is a meta leader", nil, Local{Account: true, Unconfirmed: true, MetaCurrent: true}, Settle},
+		{"its create was given up", r1, Local{Account: true, Withdrawn: true}, Unassign},
+		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), GoOnAlone},
+		{"deleted", deleted, open("id"), Delete},
+		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
+		{"deleted, and quarantined", deleted, Local{Remains: true}, DeleteRemains},
+		{"its group was dissolved", assign("", 1, other, dissolved), replica("id", Replica{Group: "former"}), Drop},
+		{"and it has another one", assign("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), Drop},
+		{"it was dissolved after a rescue", assign("", 1, other), replica("id", Replica{Group: "former"}), Replace},
+		{"it is the one that goes on", assign("", 1, here, dissolved), replica("id", Replica{Group: "former"}), Done},
+		{"deleted, without the account", deleted, Local{ID: "id"}, DeleteFiles},
+		{"deleted and gone needs no account", deleted, Local{}, Done},
+		{"another stream of the name was deleted", deleted, open("old"), Done},
+		{"deleted, and the name used again", assign("G", 3, all, replaces), replica("old", Replica{Group: "F"}), Delete},
+
+		{"no account", r3, Local{}, LoadAccount},
+		{"no account, unreplicated", r1, Local{}, LoadAccount},
+		{"no account, assigned elsewhere", assign("G", 3, others), Local{}, Done},
+		{"missing replica", r3, nothing, Create},
+		{"missing, assigned elsewhere", assign("G", 3, others), nothing, Done},
+		{"the only replica is never made up", r1, nothing, Wait},
+		{"memory stream", assign("", 1, here, inMemory), Local{Account: true, MetaCurrent: true}, Recreate},
+		{"memory stream, old assignment", assign("", 1, here, inMemory), nothing, Wait},
+		{"damaged", r3, offline(Other), Wait},
+		{"offline before the assignment came", r3, offline(Unassigned), Recover},
+		{"another stream's directory", r3, offline(NameTaken), Quarantine},
+		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), Recover},
+		{"another stream's directory, assigned elsewhere", assign("G", 3, others), offline(NameTaken), Done},
+		{"a stale replica, assigned elsewhere", assign("", 1, other), offline(Unassigned), Recover},
+		{"a stale replica, deleted", deleted, offline(Unassigned), Recover},
+		{"no assignment yet", nil, offline(Unassigned), Done},
+		{"superseded", assign("", 1, other), Local{Account: true, MetaCurrent: true, ID: "old", Superseded: true}, Retire},
+		{"superseded by its subjects", nil, Local{Account: true, MetaCurrent: true, Offline: "why", Cause: NameTaken, Superseded: true}, Retire},
+		{"superseded, old assignment", assign("", 1, other), Local{Account: true, ID: "old", Superseded: true}, Wait},
+		{"migrated, not chosen", r3, Local{Account: true, Migrated: true}, QuarantineMigrated},
+		{"migrated and chosen", assign("G", 3, all, bootstraps), Local{Account: true, Migrated: true}, Done},
+
+		{"unreplicated", r1, open("id"), Done},
+		{"grows", assign("G", 3, all, bootstraps), open("id"), Bootstrap},
+		{"moves away", assign("G", 1, other, bootstraps), open("id"), Bootstrap},
+		{"only one server bootstraps", r3, open("id"), Wait},
+		{"another stream is open", assign("G", 3, all, bootstraps), open("old"), Wait},
+
+		{"follower", r3, replica("id", Replica{Group: "G", Members: all}), Done},
+		{"leader", r3, replica("id", Replica{Group: "G", Members: all, Leads: true}), Done},
+		{"new members", r3, replica("id", Replica{Group: "G", Members: others}), SetMembers},
+		{"failed", r3, replica("id", Replica{Group: "G", Members: all, Failed: true}), Reopen},
+		{"leaving, still a member", assign("G", 3, others), replica("id", Replica{Group: "G", Members: others}), Wait},
+		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
+		{"removed and assigned again", r3, replica("id", Replica{Group: "G", Members: all, Removed: true}), Done},
+		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, LeftOut: true}), Replace},
+		{"of an earlier group", r3, replica("id", Replica{Group: "F"}), Replace},
+		{"its group was dissolved elsewhere", assign("", 1, other), replica("id", Replica{Group: "G"}), Replace},
+		{"the name is another stream's", assign("", 1, other), replica("old", Replica{Group: "F"}), Wait},
+		{"and its own group is gone", assign("", 1, other), Local{Account: true, MetaCurrent: true, ID: "old", Replica: &Replica{Group: "F", Leaderless: true}}, Replace},
+		{"a learner lags", r3, replica("id", Replica{Group: "G", Members: all, Leads: true, Difference: "N3"}), Wait},
+		{"too few servers", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all, Leads: true}), Complete},
+		{"too few servers, follower", assign("G", 5, all), replica("id", Replica{Group: "G", Members: all}), Done},
+		{"migrated", assign("G", 3, all, migrated), replica("id", Replica{Group: "G", Members: all, Leads: true}), Complete},
+		{"shrinks", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true, Difference: "N2"}), Wait},
+		{"has just shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true}), Wait},
+		{"has shrunk", assign("G", 1, here), replica("id", Replica{Group: "G", Members: here, Leads: true, Alone: time.Second}), Dissolve},
+		{"half dissolved", r1, replica("id", Replica{Group: "G", Leads: true, Alone: time.Second}), Dissolve},
+		{"alone as its move begins", assign("G", 1, other), replica("id", Replica{Group: "G", Members: other, Leads: true, Alone: time.Second, Difference: "N2"}), Wait},
+	} {
+		c.have.Server = "N1"
+		if got := Next(c.want, &c.have); got.Action != c.next || (got.Why == "") != (c.next == Done) {
+			t.Errorf("%s: %+v, want action %d", c.name, got, c.next)
+		}
+	}
+}
+
+func TestDifference(t *testing.T) {
+	obstacle := func(server string) string { return map[string]string{"N3": "offline"}[server] }
+	for _, c := range []struct {
+		members []Member
+		want    string
+	}{
+		{[]Member{{"N3", false}, {"N2", false}}, ""},
+		{[]Member{{"N2", true}, {"N3", true}}, "N2: its replica is catching up; N3: offline"},
+		{[]Member{{"N1", false}, {"N3", false}}, "N2: its replica has not been added yet; N1: its replica has not been removed yet"},
+	} {
+		if got := Difference([]string{"N2", "N3"}, c.members, obstacle); got != c.want {
+			t.Errorf("%v: %q, want %q", c.members, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package replica
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// No publish waits for a tick while a copy that was away gets the leader's state. The stream has gaps,
+// so the leader must stop for each part until its work is agreed on. Time passes in the bubble only
+// when everybody waits.
+func TestCatchingUpStallsNoPublish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := (&trio{t: t, answers: make(chan string, 100), perSubject: 1}).begin()
+		<-time.After(10 * time.Second) // all copies are there
+		x.stop(2)
+		<-time.After(2 * time.Second) // the leader keeps no log for it any more
+		b, large := x.brokers[0], make([]byte, 128<<10)
+		var last uint64
+		for i := range 100 {
+			b.client.PublishAs(b.account, fmt.Append(nil, "s.", i), nil, nil, nil, large)
+			last = x.publish(fmt.Sprint("replaced by the next ", i))
+		}
+		if err := x.members[0].Save(); err != nil {
+			t.Fatal(err)
+		}
+
+		x.start(2)
+		returned, begun := x.brokers[2].stream.Messages, make(chan struct{})
+		noteBegun := sync.OnceFunc(func() { close(begun) })
+		x.setLost(func(string) bool {
+			if returned.State().LastSeq > 0 {
+				noteBegun()
+			}
+			return false
+		})
+		if _, err := x.members[2].Restart(); err != nil {
+			t.Fatal(err)
+		}
+		<-begun
+		for i, began := 0, time.Now(); i < 2000 && returned.State().LastSeq < last; i++ {
+			if x.publish(fmt.Sprint("meanwhile ", i)); time.Since(began) > 0 {
+				t.Errorf("publish %d has waited %v", i, time.Since(began))
+				break
+			}
+		}
+		if <-time.After(10 * time.Second); returned.State().LastSeq != b.stream.Messages.State().LastSeq {
+			t.Errorf("the copy has come to message %d of %d", returned.State().LastSeq, b.stream.Messages.State().LastSeq)
+		}
+		for i := range x.sites {
+			x.stop(i)
+		}
+	})
+}

@@ -1,0 +1,104 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+// A copy that has something else than the others is found, told of and replaced, whether it leads or not.
+func TestCopyThatDiffersIsReplaced(t *testing.T) {
+	for odd, says := range []string{"that of N0 is replaced", "the one here is replaced"} {
+		synctest.Test(t, func(t *testing.T) {
+			x := &trio{t: t, answers: make(chan string, 100)}
+			for i := range x.sites {
+				x.start(i)
+			}
+			var replaced [3]bool
+			for i, m := range x.members {
+				m.opt.Ended = func() { replaced[i] = true }
+			}
+			if err := x.members[0].Found(); err != nil {
+				t.Fatal(err)
+			}
+			x.members[0].Want([]string{"N0", "N1", "N2"})
+			if !x.members[0].AwaitLeader(10 * time.Second) {
+				t.Fatal("the first server does not lead")
+			}
+			for n := range 20 {
+				x.publish(fmt.Sprint("text ", n))
+			}
+			<-time.After(10 * time.Second) // all copies are there
+			compare := func() {
+				for _, m := range x.members {
+					m.Compare()
+				}
+				for range 20 {
+					<-time.After(time.Second)
+					for _, m := range x.members {
+						m.Maintain()
+					}
+				}
+			}
+			x.old.Store(true)
+			before := x.brokers[0].stream.Messages.State().Applied
+			if compare(); x.brokers[0].stream.Messages.State().Applied != before {
+				t.Error("a server that does not understand it is asked to compare")
+			}
+			x.old.Store(false)
+			if compare(); replaced != [3]bool{} {
+				t.Fatalf("copies that are equal are replaced: %v", replaced)
+			}
+			altered := []int{1}
+			if odd == 0 { // the leader is the one that differs, though it has done nothing
+				altered = []int{1, 2}
+			}
+			for _, i := range altered {
+				x.stop(i)
+				x.copies[i].Remove(x.members[i])
+				x.remove(i, 7)
+				x.start(i)
+				if found, err := x.members[i].Restart(); err != nil || !found {
+					t.Fatalf("the copy does not go on: %v", err)
+				}
+				x.members[i].opt.Ended = func() { replaced[i] = true }
+				<-time.After(10 * time.Second)
+			}
+			x.publish("text 20")
+			if compare(); !replaced[odd] || replaced[1-odd] || replaced[2] {
+				t.Errorf("the copy of N%d differs, replaced are %v", odd, replaced)
+			}
+			log := ""
+			for _, l := range x.logs {
+				log += l.String()
+			}
+			if !strings.Contains(log, says) || !strings.Contains(log, "20 messages from 1 to 21") {
+				t.Errorf("the logs do not say %q, but\n%s", says, log)
+			}
+			for i := range x.sites {
+				x.stop(i)
+			}
+		})
+	}
+}
+
+// remove removes a message from a copy whose server is down.
+func (x *trio) remove(i int, seq uint64) {
+	x.t.Helper()
+	s, err := file.Open(file.Options{FS: x.disks[i], Dir: "data/msgs", Identity: 7, Replicated: true, Sync: file.SyncInterval})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	applied := s.State().Applied
+	if _, err = s.Remove(seq, false); err == nil {
+		err = s.Commit(applied)
+	}
+	if err = errors.Join(err, s.Close()); err != nil {
+		x.t.Fatal(err)
+	}
+}

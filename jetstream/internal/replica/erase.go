@@ -1,0 +1,78 @@
+package replica
+
+import (
+	"maps"
+	"time"
+)
+
+// The entry that stored a message is still in the group's log when the message is erased. So each
+// server saves its replica early, cuts the log behind the erasure, and has the journal rewrite its
+// files. [J-14]
+
+const (
+	// eraseLook is how often the replicas are checked for erasures.
+	eraseLook = time.Second
+	// erasePause follows a round that has saved replicas, so that many erasures share the next one.
+	erasePause = 3 * time.Second
+)
+
+// erasures are those whose messages may still be in the journal.
+type erasures struct {
+	pending map[*Member]uint64 // the index of the entry that erases
+	next    time.Time          // of the next round
+}
+
+// expungeIfDue runs a round when it is time. r.saving is held.
+func (r *Registry) expungeIfDue() {
+	e := &r.erasures
+	if time.Now().Before(e.next) {
+		return
+	}
+	if e.next = time.Now().Add(eraseLook - saveLook/2); r.expunge() {
+		e.next = time.Now().Add(erasePause)
+	}
+}
+
+// expungeNow runs a round at once.
+func (r *Registry) expungeNow() {
+	r.saving.Lock()
+	defer r.saving.Unlock()
+	r.expunge()
+}
+
+// expunge runs one round, and reports whether there were erasures. A later erasure waits until the
+// pending one is done: on a busy stream the newest entries can never be cut.
+func (r *Registry) expunge() (found bool) {
+	e := &r.erasures
+	maps.DeleteFunc(e.pending, func(m *Member, _ uint64) bool { return r.OfStream(m.Stream) != m })
+	for _, m := range r.All() {
+		index := e.pending[m]
+		if index == 0 {
+			index = m.Stream.TakeErasure()
+		}
+		if index == 0 {
+			continue
+		}
+		found = true
+		if m.expunge(index) {
+			delete(e.pending, m)
+			continue
+		}
+		if e.pending == nil {
+			e.pending = make(map[*Member]uint64)
+		}
+		e.pending[m] = index
+	}
+	return found
+}
+
+// expunge has the entries up to an index taken out of the journal, and reports whether it could. A
+// leader keeps them while a follower that it reaches lacks them.
+func (m *Member) expunge(index uint64) (done bool) {
+	if err := m.saveChanges(); err != nil {
+		m.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", m.Stream.Name, err)
+		return false
+	}
+	_ = m.opt.Groups.Call(func() { done = m.group != nil && m.group.Expunge(index) }) // after the cut, which is queued
+	return done
+}

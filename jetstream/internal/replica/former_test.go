@@ -1,0 +1,55 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// A leader that is cut off does not know at once that another one has taken over and stored more. It answers
+// no read with what it has, and refuses no message because of it. [JC-80] [JC-81]
+func TestFormerLeaderAnswersNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startTrio(t)
+		x.publish("first")
+		<-time.After(10 * time.Second) // all copies are there, and rest
+		former := x.brokers[0]
+		var last uint64
+		read := func() error { return former.stream.Read(func() { last = former.stream.Messages.State().LastSeq }) }
+		publishBehind := func(b *broker, seq string) {
+			header := api.HeaderVersion + "\r\nNats-Expected-Last-Sequence: " + seq + "\r\n\r\n"
+			b.client.PublishAs(b.account, []byte("s.x"), []byte("_INBOX.p"), nil, []byte(header), nil)
+			b.client.EndBatch()
+		}
+		if err := read(); err != nil || last != 1 {
+			t.Fatalf("the leader reads %d: %v", last, err)
+		}
+		<-time.After(10 * time.Second)
+
+		x.setLost(func(to string) bool { return to == "N0" })
+		x.site(1).NoteGone("N0")
+		x.site(2).NoteGone("N0")
+		<-time.After(500 * time.Millisecond)
+		publishBehind(x.brokers[1], "1")
+		publishBehind(x.brokers[2], "1")
+		if answer := <-x.answers; answer != `{"stream":"S","seq":2}` || !x.members[0].Leadership().Leads {
+			t.Fatalf("the next leader answers %s, and the first has %+v", answer, x.members[0].Leadership())
+		}
+
+		publishBehind(former, "2")
+		if err := read(); !errors.Is(err, stream.ErrNotLeader) {
+			t.Errorf("the former leader reads %d: %v", last, err)
+		}
+		synctest.Wait()
+		if len(x.answers) > 0 {
+			t.Errorf("the former leader answers %s", <-x.answers)
+		}
+		for i := range x.sites {
+			x.stop(i)
+		}
+	})
+}

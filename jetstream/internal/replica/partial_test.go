@@ -1,0 +1,68 @@
+package replica
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The server that began a stream's group was away for long, and is killed while the others give its copy
+// what it lacks: it begins that anew.
+func TestKilledWhileCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := &trio{t: t, answers: make(chan string, 100)}
+		for i := range x.sites {
+			x.start(i)
+		}
+		if err := x.members[0].Found(); err != nil {
+			t.Fatal(err)
+		}
+		x.members[0].Want([]string{"N0", "N1", "N2"})
+		if !x.members[0].AwaitLeader(10 * time.Second) {
+			t.Fatal("the first server does not lead")
+		}
+		for n := range 20 {
+			x.publish(fmt.Sprint("text ", n))
+		}
+		<-time.After(10 * time.Second) // all copies are there
+		x.stop(0)
+		x.copies[0].Remove(x.members[0])
+		for n := 20; n < 40; n++ {
+			x.publish(fmt.Sprint("text ", n))
+		}
+		for _, m := range x.members[1:] { // so the log forgets how it came to this
+			if err := m.Save(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		restart := func() {
+			x.start(0)
+			if found, err := x.members[0].Restart(); err != nil || !found {
+				t.Fatalf("the copy does not go on: %v", err)
+			}
+		}
+		begun := func(to string) bool { // to get the others' state
+			return to == "N0" && x.brokers[0].stream.Messages.State().Applied == 0
+		}
+		x.setLost(begun)
+		restart()
+		for !begun("N0") {
+			<-time.After(time.Millisecond)
+		}
+		disk := x.disks[0].Crash(rand.New(rand.NewPCG(1, 1)))
+		x.stop(0)
+		x.setLost(nil)
+		x.disks[0] = disk
+		x.copies[0].Remove(x.members[0])
+		restart()
+		<-time.After(10 * time.Second)
+		if st := x.brokers[0].stream.Messages.State(); st.Messages != 40 || st.LastSeq != 40 {
+			t.Errorf("it has %d messages up to %d, want 40; its log says\n%s", st.Messages, st.LastSeq, x.logs[0])
+		}
+		for i := range x.sites {
+			x.stop(i)
+		}
+	})
+}

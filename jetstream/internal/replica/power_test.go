@@ -1,0 +1,124 @@
+package replica
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// cutPower has some servers lose power at once, with what their disks have not synced.
+func (x *trio) cutPower(rng *rand.Rand, servers ...int) {
+	x.setLost(func(string) bool { return true }) // nobody hears how they end
+	disks := make([]*vfs.Mem, len(servers))
+	for n, i := range servers {
+		disks[n] = x.disks[i].Crash(rng)
+	}
+	for n, i := range servers {
+		x.stop(i)
+		x.disks[i] = disks[n]
+		x.copies[i].Remove(x.members[i])
+	}
+	x.setLost(nil)
+}
+
+// restart starts a server again, whose copy goes on.
+func (x *trio) restart(i int) {
+	x.t.Helper()
+	x.start(i)
+	if found, err := x.members[i].Restart(); err != nil || !found {
+		x.t.Fatalf("the copy of N%d does not go on: %v", i, err)
+	}
+}
+
+// texts returns the messages of a server's copy.
+func (x *trio) texts(i int) (list []string) {
+	var r store.Record
+	for seq := uint64(1); x.brokers[i].stream.Messages.Load(seq, &r) == nil; seq++ {
+		list = append(list, string(r.Payload))
+	}
+	return list
+}
+
+// With a sync_interval a server that loses power forgets what it has just acknowledged. The others have it, and
+// it gets that back, also if it was the one that leads. [JC-80]
+func TestServerThatLostPower(t *testing.T) {
+	from, to := testutil.Seeds(6)
+	for seed := from; seed < to; seed++ {
+		synctest.Test(t, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 1))
+			x := startUnsyncedTrio(t)
+			<-time.After(time.Second) // all copies have a vote
+			var want []string
+			publish := func(count int) {
+				for range count {
+					want = append(want, fmt.Sprint("text ", len(want)))
+					if seq := x.publish(want[len(want)-1]); seq != uint64(len(want)) {
+						t.Fatalf("seed %d: %q is message %d", seed, want[len(want)-1], seq)
+					}
+				}
+			}
+			for round := range 4 {
+				publish(10 + rng.IntN(30))
+				i := (int(seed) + round) % 3
+				x.cutPower(rng, i)
+				publish(10)
+				x.restart(i)
+				publish(10)
+				<-time.After(20 * time.Second) // all copies are there
+				for i := range x.sites {
+					if got := x.texts(i); !slices.Equal(got, want) {
+						t.Fatalf("seed %d: N%d has %d messages, want %d: %q", seed, i, len(got), len(want), got)
+					}
+				}
+			}
+			for i := range x.sites {
+				x.stop(i)
+			}
+		})
+	}
+}
+
+// When all servers lose power at once, what was acknowledged in the last seconds may be gone. They agree on what is
+// left, and go on.
+func TestAllServersLosePower(t *testing.T) {
+	from, to := testutil.Seeds(6)
+	for seed := from; seed < to; seed++ {
+		synctest.Test(t, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 2))
+			x := startUnsyncedTrio(t)
+			for n := range 30 {
+				x.publish(fmt.Sprint("old ", n))
+			}
+			<-time.After(3 * time.Second)
+			for n := range 30 {
+				x.publish(fmt.Sprint("new ", n))
+			}
+			x.cutPower(rng, 0, 1, 2)
+			for _, i := range rng.Perm(3) {
+				x.restart(i)
+				<-time.After(time.Duration(rng.IntN(20)) * time.Second)
+			}
+			x.publish("after")
+			<-time.After(20 * time.Second)
+			first := x.texts(0)
+			if len(first) < 31 || first[29] != "old 29" || first[len(first)-1] != "after" {
+				t.Errorf("seed %d: left are %d messages: %q", seed, len(first), first)
+			}
+			for i := range x.sites {
+				if got := x.texts(i); !slices.Equal(got, first) {
+					t.Errorf("seed %d: N%d has %q, N0 has %q", seed, i, got, first)
+				}
+			}
+			for i := range x.sites {
+				x.stop(i)
+			}
+		})
+	}
+}

@@ -1,0 +1,110 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// Registry holds this server's copies of replicated streams. Any goroutine may use it.
+type Registry struct {
+	// Urgent reports whether logs have to be cut soon, because a disk is full. It may be nil, and is set
+	// before SaveAll.
+	Urgent func() bool
+
+	// unsaved is about the sum of Member.unsaved, which takes too long to add up four times a second.
+	// SaveAll corrects it.
+	unsaved atomic.Int64
+
+	saving   sync.Mutex // held while replicas are saved; guards erasures
+	erasures erasures
+
+	mu       sync.Mutex // guards the fields below
+	byGroup  map[string]*Member
+	byStream map[*stream.Stream]*Member
+}
+
+// Add adds a copy.
+func (r *Registry) Add(m *Member) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byGroup == nil {
+		r.byGroup, r.byStream = make(map[string]*Member), make(map[*stream.Stream]*Member)
+	}
+	r.byGroup[m.Group()], r.byStream[m.Stream] = m, m
+	m.registry.Store(r)
+}
+
+// Remove removes a copy.
+func (r *Registry) Remove(m *Member) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byGroup[m.Group()] == m {
+		delete(r.byGroup, m.Group())
+	}
+	delete(r.byStream, m.Stream)
+}
+
+// OfStream returns the Member of a stream, nil if the stream is not replicated.
+func (r *Registry) OfStream(s *stream.Stream) *Member {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byStream[s]
+}
+
+// OfGroup returns the copy that belongs to a group, nil if there is none.
+func (r *Registry) OfGroup(group string) *Member {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byGroup[group]
+}
+
+// All returns all copies, in no order.
+func (r *Registry) All() []*Member {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.byStream))
+}
+
+// Count returns how many copies there are.
+func (r *Registry) Count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.byStream)
+}
+
+// CountLed returns how many streams this server leads.
+func (r *Registry) CountLed() (n int) {
+	for _, m := range r.All() {
+		if m.Leadership().Leads {
+			n++
+		}
+	}
+	return n
+}
+
+// handOverPatience is how long a server that shuts down waits for others to take over its streams.
+const handOverPatience = 2 * time.Second
+
+// HandOver prepares a shutdown: it transfers the leadership of all streams to other servers, and
+// expunges erased messages from the journal.
+func (r *Registry) HandOver() {
+	defer r.expungeNow()
+	for _, m := range r.All() {
+		if m.Leadership().Leads {
+			m.Resign() // where nobody can lead, the stream waits for this server
+		}
+	}
+	deadline := time.Now().Add(handOverPatience)
+	for slices.ContainsFunc(r.All(), (*Member).isNeeded) && time.Now().Before(deadline) {
+		<-time.After(raft.TickInterval / 10)
+	}
+}
+
+// isNeeded reports whether this copy leads, or has publishes to pass on to its successor.
+func (m *Member) isNeeded() bool { return m.Leadership().Leads || m.givers.Load() > 0 }

@@ -1,0 +1,106 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// The store of a copy is written without a sync, since the group's log has the same entries. The log can
+// forget them when the copy has been saved.
+
+const (
+	// saveInterval is how often copies are compared and saved.
+	saveInterval = time.Minute
+	// saveBytes is how much all groups together may log before copies are saved early.
+	saveBytes = 64 << 20
+	// saveShare limits early saves to 1/saveShare of the time.
+	saveShare = 4
+	// urgentInterval is how often replicas are saved while a disk is full.
+	urgentInterval = 2 * time.Second
+	// saveLook is how often SaveAll checks whether a save is due.
+	saveLook = time.Second / 4
+)
+
+// SaveAll saves all copies whenever it is time, until stop is closed.
+func (r *Registry) SaveAll(stop <-chan struct{}) {
+	regular, earliest, last := time.Now().Add(saveInterval), time.Time{}, time.Time{}
+	group.Every(saveLook, stop, func() {
+		r.saving.Lock()
+		defer r.saving.Unlock()
+		r.expungeIfDue()
+		began := time.Now()
+		due := began.After(regular)
+		urgent := r.Urgent != nil && began.Sub(last) > urgentInterval && r.Urgent()
+		if !due && (began.Before(earliest) || r.unsaved.Load() < saveBytes && !urgent) {
+			return
+		}
+		last = began
+		for _, m := range r.All() {
+			if due {
+				m.Compare()
+			}
+			if err := m.saveChanges(); err != nil {
+				m.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", m.Stream.Name, err)
+			}
+		}
+		r.unsaved.Store(r.countUnsaved())
+		if earliest = began.Add(saveShare * time.Since(began)); due {
+			regular = began.Add(saveInterval)
+		}
+	})
+}
+
+// countUnsaved returns how many bytes all copies have got since they were saved.
+func (r *Registry) countUnsaved() (n int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range r.byStream {
+		n += m.unsaved.Load()
+	}
+	return n
+}
+
+// noteUnsaved counts bytes that the copy has got.
+func (m *Member) noteUnsaved(size int) {
+	m.unsaved.Add(int64(size))
+	if r := m.registry.Load(); r != nil {
+		r.unsaved.Add(int64(size))
+	}
+}
+
+// saveChanges is Save, but leaves the disk alone if the copy has not changed.
+func (m *Member) saveChanges() error {
+	if m.unsaved.Load() == 0 && m.saved.Load() == m.copy.Applied() {
+		m.cutLog() // it may have been kept for a copy that was behind
+		return nil
+	}
+	return m.Save()
+}
+
+// Save puts the copy on disk, so that the log of the group can forget what is in it.
+func (m *Member) Save() error {
+	size := m.unsaved.Load()
+	var mark stream.Mark
+	if err := m.Stream.Inspect(func() { mark = m.copy.Mark() }); err != nil {
+		return err
+	}
+	if err := m.copy.Save(&mark); err != nil {
+		return err
+	}
+	m.unsaved.Add(-size)
+	m.saved.Store(mark.Index)
+	m.cutLog()
+	return nil
+}
+
+// cutLog lets the log of the group forget what is saved.
+func (m *Member) cutLog() {
+	index := m.saved.Load()
+	m.opt.Groups.Enqueue(func() {
+		if m.group != nil {
+			_ = m.group.Synced(index) // an error has ended the group
+		}
+	})
+}

@@ -1,0 +1,45 @@
+package replica
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Copies are saved long before their minute is over once they have logged much, and not again for
+// the little that follows.
+func TestCopiesAreSavedEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startTrio(t)
+		stop := make(chan struct{})
+		var saver sync.WaitGroup
+		saver.Go(func() { x.copies[0].SaveAll(stop) })
+		m := x.members[0]
+		isSavedAfter := func(text string) bool {
+			x.publish(text)
+			<-time.After(time.Second)
+			return m.saved.Load() == m.copy.Applied()
+		}
+		if isSavedAfter("first") {
+			t.Error("one message has the copy saved")
+		}
+		b, large := x.brokers[0], make([]byte, 512<<10)
+		for i := range saveBytes / len(large) {
+			b.client.PublishAs(b.account, []byte("s.x"), nil, nil, nil, large)
+			x.publish(fmt.Sprint("behind large one ", i))
+		}
+		if <-time.After(time.Second); m.saved.Load() != m.copy.Applied() {
+			t.Error("the copy is not saved after many bytes")
+		}
+		if isSavedAfter("one more") {
+			t.Error("one more message has the copy saved again")
+		}
+		close(stop)
+		saver.Wait()
+		for i := range x.sites {
+			x.stop(i)
+		}
+	})
+}

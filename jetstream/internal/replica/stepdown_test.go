@@ -1,0 +1,116 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+)
+
+// ackWait is after how long the consumers of the readers deliver a message again.
+const ackWait = 2 * time.Second
+
+// reader is a client of a consumer. It hears all three servers, and speaks to the one that leads.
+type reader struct {
+	*trio
+	name  string
+	pulls bool
+	heard chan delivery
+}
+
+type delivery struct{ text, reply string }
+
+// addReader makes a consumer on the first server, which leads.
+func (x *trio) addReader(name string, pulls bool) *reader {
+	x.t.Helper()
+	r := &reader{trio: x, name: name, pulls: pulls, heard: make(chan delivery, 100)}
+	for _, b := range x.brokers {
+		_, err := b.account.Handle(name, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			if _, ok := consumer.ParseAck(m.Reply); ok {
+				r.heard <- delivery{string(m.Payload()), string(m.Reply)}
+			}
+			return true
+		})
+		if err != nil {
+			x.t.Fatal(err)
+		}
+	}
+	cfg := &api.ConsumerConfig{Durable: name, AckPolicy: api.AckExplicit, AckWait: ackWait, MaxDeliver: -1}
+	if !pulls {
+		cfg.DeliverSubject = name
+	}
+	s := x.brokers[0].stream
+	if err := cfg.Prepare(&api.ConsumerEnv{Stream: s.Config()}, false); err != nil {
+		x.t.Fatal(err)
+	}
+	var err error
+	if gone := s.Call(func() { _, err = s.AddConsumer(name, cfg) }); gone != nil || err != nil {
+		x.t.Fatal(gone, err)
+	}
+	return r
+}
+
+// send publishes a message on a server.
+func (x *trio) send(server int, subject, reply, text string) {
+	b := x.brokers[server]
+	b.client.PublishFor(core.IntentServer, b.account, []byte(subject), []byte(reply), nil, []byte(text))
+	b.client.EndBatch()
+}
+
+// expect returns the next delivery, which has to have a text.
+func (r *reader) expect(leader int, text string) delivery {
+	r.t.Helper()
+	if r.pulls {
+		r.send(leader, api.Prefix+api.PullPrefix+"S."+r.name, r.name, `{"batch":1}`)
+	}
+	select {
+	case d := <-r.heard:
+		if d.text != text {
+			r.t.Fatalf("consumer %s delivers %q, want %q", r.name, d.text, text)
+		}
+		return d
+	case <-time.After(2 * ackWait):
+		r.t.Fatalf("consumer %s has stopped: %q does not come", r.name, text)
+		return delivery{}
+	}
+}
+
+// The leader of a stream steps down a hundred times. Each time a pull and a push consumer have delivered two
+// messages, and one of them is acknowledged. The next leader delivers the other one again, unasked by any publisher,
+// and goes on with what is new. [JC-40]
+func TestConsumersGoOnThroughStepDowns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startTrio(t)
+		defer func() {
+			for i := range x.sites {
+				x.stop(i)
+			}
+		}()
+		<-time.After(10 * time.Second) // all copies are there
+		readers := []*reader{x.addReader("PULL", true), x.addReader("PUSH", false)}
+		for round := range 100 {
+			leader, next := round%3, (round+1)%3
+			done, open := fmt.Sprint("done ", round), fmt.Sprint("open ", round)
+			x.publish(done)
+			x.publish(open)
+			for _, r := range readers {
+				x.send(leader, r.expect(leader, done).reply, "", "+ACK")
+				r.expect(leader, open)
+			}
+			synctest.Wait()
+			if err := x.members[leader].HandOver(fmt.Sprint("N", next)); err != nil {
+				t.Fatal(err)
+			}
+			if !x.members[next].AwaitLeader(time.Second) {
+				t.Fatalf("N%d does not take over in round %d", next, round)
+			}
+			for _, r := range readers {
+				x.send(next, r.expect(next, open).reply, "", "+ACK")
+			}
+		}
+	})
+}

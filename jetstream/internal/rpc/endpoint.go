@@ -1,0 +1,328 @@
+// Package peers is how servers that share streams talk to each other: by messages in the system
+// account.
+//
+//	$SYS._STREAMS.ALL               each server's announcement, each second
+//	$SYS._STREAMS.USE               what accounts have stored on it
+//	$SYS._STREAMS.<server>.GROUPS   messages of their groups (jetstream/internal/cluster)
+//	$SYS._STREAMS.<server>.CALL     one server asks another, or hands over a call of the API
+//	$SYS._STREAMS.<server>.ANSWER   the answer to a call
+//
+// <server> is a hash of the server's name. Package core keeps these subjects from clients and
+// leafnodes. [P-32]
+package rpc
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+const (
+	prefix = core.ReplicationPrefix
+	// All is the subject for each server's announcement.
+	All = prefix + "ALL"
+	// Use is the subject for what accounts have stored on a server.
+	Use = prefix + "USE"
+
+	groups  = ".GROUPS"
+	calls   = ".CALL"
+	answers = ".ANSWER"
+)
+
+const (
+	// Timeout is how long a server waits for an answer.
+	Timeout = 3 * time.Second
+	// vainInterval is how often it checks whether an answer is still wanted.
+	vainInterval = 20 * time.Millisecond
+	maxRequests  = 10_000
+	maxOutbox    = 64 << 10
+	workers      = 8
+)
+
+func subjectOf(server, kind string) string { return prefix + token.ShortName(server, 16) + kind }
+
+// Options are what a server needs to talk to others. All are required.
+type Options struct {
+	Server string // the name of this server
+	Broker *core.Broker
+	System *core.Account
+	// Answer handles another server's call. Its result is sent as JSON.
+	Answer func(p *core.Publisher, c *Request) (any, *api.Error)
+}
+
+// Endpoint exchanges messages with the other servers. Its methods may be called by any goroutine.
+type Endpoint struct {
+	opt     Options
+	outbox  *queue.Queue[outgoing]
+	inbox   chan *Request
+	subs    []*core.Subscription // owned by whoever opens and closes
+	stop    chan struct{}
+	workers group.Group
+
+	groupPublisher *core.Publisher // used by SendGroups
+
+	mu      sync.Mutex // guards the fields below
+	last    uint64     // ID of a call; it starts at random, so that no late answer from before a restart matches
+	waiting map[uint64]chan *response
+}
+
+type outgoing struct {
+	subject string
+	payload []byte
+}
+
+// Request is what one server asks another.
+type Request struct {
+	From string          `json:"from"`
+	ID   uint64          `json:"id,omitempty"` // 0 if nobody waits for an answer
+	What string          `json:"what"`
+	Body json.RawMessage `json:"body"`
+}
+
+// Read reads the body of a call.
+func (c *Request) Read(into any) *api.Error {
+	if err := json.Unmarshal(c.Body, into); err != nil {
+		return api.ErrBadRequest
+	}
+	return nil
+}
+
+// response is the reply to a Call.
+type response struct {
+	ID    uint64          `json:"id"`
+	Error *api.Error      `json:"error,omitempty"`
+	Body  json.RawMessage `json:"body,omitempty"`
+}
+
+// NewEndpoint returns a Peers. Messages are queued until Open is called.
+func NewEndpoint(opt Options) *Endpoint {
+	return &Endpoint{
+		opt: opt, outbox: queue.New[outgoing](maxOutbox), inbox: make(chan *Request, maxRequests), stop: make(chan struct{}),
+		last: uint64(rand.Uint32()) << 16, waiting: make(map[uint64]chan *response), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
+	}
+}
+
+// Groups takes messages of other servers' groups.
+type Groups interface {
+	// Receive queues a message and keeps the slice. Work processes those that were queued with later set.
+	Receive(message []byte, later bool) error
+	core.Worker
+}
+
+// Open subscribes to the other servers' messages: all is called with those sent to All, and use
+// with those sent to Use.
+func (p *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
+	alone := func(handle func([]byte) error) func(*core.Publisher, []byte) error {
+		return func(_ *core.Publisher, b []byte) error { return handle(b) }
+	}
+	for _, x := range []struct {
+		subject string
+		handle  func(*core.Publisher, []byte) error
+	}{
+		{All, alone(all)},
+		{Use, alone(use)},
+		{subjectOf(p.opt.Server, groups), func(from *core.Publisher, b []byte) error { return g.Receive(b, from.DeferWork(g)) }},
+		{subjectOf(p.opt.Server, calls), alone(p.receiveCall)},
+		{subjectOf(p.opt.Server, answers), alone(p.receiveAnswer)},
+	} {
+		if err := p.subscribe(x.subject, x.handle); err != nil {
+			return err
+		}
+	}
+	p.workers.Go("jetstream send", p.sendAll)
+	for range workers {
+		p.workers.Go("jetstream peers", p.answerCalls)
+	}
+	return nil
+}
+
+// Close unsubscribes, sends what is in the outbox, and stops the goroutines.
+func (p *Endpoint) Close() {
+	for _, sub := range p.subs {
+		p.opt.System.Unhandle(sub)
+	}
+	close(p.stop)
+	p.outbox.Close()
+	p.workers.Wait()
+}
+
+// subscribe passes what other servers send to a subject to handle.
+func (p *Endpoint) subscribe(subject string, handle func(from *core.Publisher, payload []byte) error) error {
+	sub, err := p.opt.System.Handle(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		if !m.From.IsLink() { // this server's own announcement
+			return true
+		}
+		if err := handle(from, bytes.Clone(m.Payload())); err != nil {
+			p.opt.Broker.Log().Debugf("JetStream: message on %s: %v", m.Subject, err)
+		}
+		return true
+	})
+	if err == nil {
+		p.subs = append(p.subs, sub)
+	}
+	return err
+}
+
+// sendAll sends the messages in the outbox, in order.
+func (p *Endpoint) sendAll() {
+	pub := p.opt.Broker.NewPublisher(core.KindJetStream)
+	var batch []outgoing
+	for range p.outbox.Ready() {
+		batch = p.outbox.PopAll(batch)
+		for _, o := range batch {
+			pub.PublishFor(core.IntentServer, p.opt.System, []byte(o.subject), nil, nil, o.payload)
+		}
+		pub.EndBatch()
+	}
+}
+
+// SendGroups sends a message of this server's groups to another server's, at once: a publish waits
+// for it. One goroutine at a time may call it.
+func (p *Endpoint) SendGroups(server string, message []byte) {
+	p.groupPublisher.PublishFor(core.IntentServer, p.opt.System, []byte(subjectOf(server, groups)), nil, nil, message)
+	p.groupPublisher.EndBatch()
+}
+
+// Send sends a message to a subject that all servers hear.
+func (p *Endpoint) Send(subject string, message []byte) { p.outbox.Push(outgoing{subject, message}) }
+
+// Publish sends something as JSON.
+func (p *Endpoint) Publish(subject string, body any) {
+	text, err := json.Marshal(body)
+	if err != nil {
+		p.opt.Broker.Log().Errorf("JetStream: message to another server: %v", err)
+		return
+	}
+	p.Send(subject, text)
+}
+
+// ErrNoResponse means that another server did not answer in time.
+var ErrNoResponse = errors.New("the other server does not answer")
+
+// Ask sends a call to another server and waits for the answer, which is decoded into a unless a is
+// nil. It gives up early when vain, which may be nil, returns true.
+func (p *Endpoint) Ask(server, what string, q, a any, vain func() bool) error {
+	body, err := json.Marshal(q)
+	if err != nil {
+		return err
+	}
+	answered := make(chan *response, 1)
+	p.mu.Lock()
+	p.last++
+	id := p.last
+	p.waiting[id] = answered
+	p.mu.Unlock()
+	defer func() {
+		p.mu.Lock()
+		delete(p.waiting, id)
+		p.mu.Unlock()
+	}()
+	p.Publish(subjectOf(server, calls), &Request{From: p.opt.Server, ID: id, What: what, Body: body})
+	tick := time.NewTicker(vainInterval)
+	defer tick.Stop()
+	for deadline := time.Now().Add(Timeout); ; {
+		select {
+		case x := <-answered:
+			if x.Error != nil {
+				return x.Error
+			}
+			if a == nil {
+				return nil
+			}
+			return json.Unmarshal(x.Body, a)
+		case now := <-tick.C:
+			if now.After(deadline) || vain != nil && vain() {
+				return fmt.Errorf("ask %q for %q: %w", server, what, ErrNoResponse)
+			}
+		}
+	}
+}
+
+// AskAll asks servers at the same time.
+func (p *Endpoint) AskAll(servers []string, ask func(server string) error) {
+	var wg sync.WaitGroup
+	for _, server := range servers {
+		wg.Go(func() {
+			if err := ask(server); err != nil {
+				p.opt.Broker.Log().Debugf("JetStream: %v", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// Request sends a call to another server without waiting for an answer.
+func (p *Endpoint) Request(server, what string, q any) error {
+	body, err := json.Marshal(q)
+	if err == nil {
+		p.Publish(subjectOf(server, calls), &Request{From: p.opt.Server, What: what, Body: body})
+	}
+	return err
+}
+
+func (p *Endpoint) receiveCall(b []byte) error {
+	c := new(Request)
+	if err := json.Unmarshal(b, c); err != nil {
+		return err
+	}
+	select {
+	case p.inbox <- c:
+		return nil
+	default:
+		return errors.New("too many calls wait")
+	}
+}
+
+func (p *Endpoint) receiveAnswer(b []byte) error {
+	a := new(response)
+	if err := json.Unmarshal(b, a); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if w := p.waiting[a.ID]; w != nil {
+		w <- a // it has room for the one answer
+		delete(p.waiting, a.ID)
+	}
+	return nil
+}
+
+// answerCall answers one call. A panic fails this call only.
+func (p *Endpoint) answerCall(pub *core.Publisher, c *Request) (body any, err *api.Error) {
+	if failed := pub.Guard("another server's request", c.What, func() { body, err = p.opt.Answer(pub, c) }); failed != nil {
+		return nil, api.ErrStreamGeneralError.With(failed)
+	}
+	return body, err
+}
+
+// answerCalls answers what other servers ask.
+func (p *Endpoint) answerCalls() {
+	pub := p.opt.Broker.NewPublisher(core.KindJetStream)
+	for {
+		select {
+		case c := <-p.inbox:
+			body, err := p.answerCall(pub, c)
+			pub.EndBatch()
+			if c.ID == 0 {
+				continue
+			}
+			a := &response{ID: c.ID, Error: err}
+			if a.Body, _ = json.Marshal(body); err != nil { // they always have a JSON form
+				a.Body = nil
+			}
+			p.Publish(subjectOf(c.From, answers), a)
+		case <-p.stop:
+			return
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package rpc
+
+import (
+	"encoding/json"
+	"testing"
+)
+
+// deliver passes a report of server B to x.
+func deliver(t *testing.T, x *StoredElsewhere, m *useMessage) {
+	t.Helper()
+	if m == nil {
+		return
+	}
+	m.From = "B"
+	text, err := json.Marshal(m)
+	if err == nil {
+		err = x.NoteUse(text)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// What another server has reported counts for as long as it holds. [JC-60]
+func TestUsageOfAnotherServer(t *testing.T) {
+	withA, withB, some := []string{"A"}, []string{"B"}, Stored{10, 20}
+	for name, c := range map[string]struct {
+		then func(t *testing.T, a, b *StoredElsewhere)
+		want Stored
+	}{
+		"it stays online": {func(t *testing.T, a, b *StoredElsewhere) {
+			for range 2 * expiryRounds {
+				a.nextReport(nil, withB)
+				deliver(t, a, b.nextReport(map[string]Stored{"X": some}, withA))
+			}
+		}, some},
+		"it is gone": {func(_ *testing.T, a, _ *StoredElsewhere) { a.nextReport(nil, nil) }, Stored{}},
+		"it restarts empty, unnoticed": {func(t *testing.T, a, _ *StoredElsewhere) {
+			deliver(t, a, new(StoredElsewhere).nextReport(nil, withA))
+		}, Stored{}},
+		"it loses the account": {func(t *testing.T, a, b *StoredElsewhere) { deliver(t, a, b.nextReport(nil, withA)) }, Stored{}},
+		"an earlier version restarts empty": {func(_ *testing.T, a, _ *StoredElsewhere) {
+			for range expiryRounds + 1 {
+				a.nextReport(nil, withB)
+			}
+		}, Stored{}},
+		"it was silent, and has not noticed": {func(t *testing.T, a, b *StoredElsewhere) {
+			a.nextReport(nil, nil)
+			deliver(t, b, a.nextReport(nil, withB))
+			deliver(t, a, b.nextReport(map[string]Stored{"X": some}, withA))
+		}, some},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := new(StoredElsewhere), new(StoredElsewhere)
+			a.nextReport(nil, withB)
+			deliver(t, a, b.nextReport(map[string]Stored{"X": some}, withA))
+			if got := a.OfAccount("X", 0); got != some {
+				t.Fatalf("at first the account uses %v", got)
+			}
+			c.then(t, a, b)
+			if got := a.OfAccount("X", 0); got != c.want {
+				t.Errorf("the account uses %v, want %v", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,298 @@
+package source
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nuid"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Readers deletes durable consumers at origins that no copy of an account uses any more. An origin
+// keeps messages for such a consumer, so it must be deleted with its copy, even if the origin
+// cannot be reached just then: pending deletions are kept in a file.
+//
+// A memory stream ends with its server, which may stop without warning. So its consumers are in the
+// file from the beginning.
+type Readers struct {
+	// Immutable after construction.
+	account *core.Account
+	log     core.Logger
+	file    ReadersFile
+
+	mu      sync.Mutex // guards the fields below
+	loaded  bool
+	begun   bool           // all existing copies have registered their consumers
+	copies  map[string]int // how many use each consumer, by its key
+	list    []*reader      // the file's contents: to be deleted if no copy uses them
+	publish *core.Publisher
+}
+
+// ReadersFile keeps a text across restarts. Load returns an empty one if nothing was saved.
+type ReadersFile interface {
+	Load() ([]byte, error)
+	Save(text []byte) error
+}
+
+// reader is a durable consumer at an origin.
+type reader struct {
+	API      string            `json:"api"` // begins the subjects of calls to the origin
+	Stream   string            `json:"stream"`
+	Name     string            `json:"name"`
+	Metadata map[string]string `json:"metadata"` // distinguishes it from consumers that others have made
+
+	next   time.Time // to ask
+	wait   time.Duration
+	sub    *core.Subscription // to the answer of the last call, nil for none
+	answer chan *readerAnswer
+	bound  int  // how often somebody else was found to use it
+	logged bool // the log says that it is still to be deleted
+}
+
+// readerAnswer is what is read of the answers to CONSUMER.INFO and CONSUMER.DELETE.
+type readerAnswer struct {
+	Error     *api.Error `json:"error"`
+	Success   bool       `json:"success"`
+	PushBound bool       `json:"push_bound"`
+	Config    struct {
+		Sourcing bool              `json:"sourcing"`
+		Metadata map[string]string `json:"metadata"`
+	} `json:"config"`
+}
+
+const (
+	maxReaders = 1000 // in the file
+	maxBound   = 10
+)
+
+// NewReaders returns the readers of an account's copies.
+func NewReaders(account *core.Account, b *core.Broker, file ReadersFile) *Readers {
+	return &Readers{account: account, log: b.Log(), file: file, publish: b.NewPublisher(core.KindJetStream), copies: make(map[string]int)}
+}
+
+func (e *reader) key() string { return e.API + " " + e.Stream + " " + e.Name }
+
+// loadLocked reads the file, once.
+func (r *Readers) loadLocked() {
+	if r.loaded {
+		return
+	}
+	r.loaded = true
+	text, err := r.file.Load()
+	if err == nil && len(text) > 0 {
+		err = json.Unmarshal(text, &r.list)
+	}
+	if err != nil {
+		r.log.Errorf("JetStream account %q: the list of consumers to delete at other streams cannot be read: %v", r.account.Name(), err)
+	}
+	r.list = slices.DeleteFunc(r.list, func(e *reader) bool { return e == nil })
+	if err == nil && len(text) > 0 && len(r.list) == 0 { // as earlier versions have left it
+		r.saveLocked()
+	}
+}
+
+func (r *Readers) saveLocked() {
+	text, err := json.Marshal(r.list)
+	if len(r.list) == 0 {
+		text = nil // so no file is left
+	}
+	if err == nil {
+		err = r.file.Save(text)
+	}
+	if err != nil {
+		r.log.Errorf("JetStream account %q: the list of consumers to delete at other streams cannot be written: %v", r.account.Name(), err)
+	}
+}
+
+// addUser records that a copy uses a consumer. A copy on disk is found again after a restart, so
+// its consumer is taken out of the file.
+func (r *Readers) addUser(e *reader, onDisk bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.loadLocked()
+	key := e.key()
+	r.copies[key]++
+	if i := r.indexLocked(key); i >= 0 && onDisk {
+		r.removeLocked(i)
+	}
+}
+
+// scheduleDeletion records that a consumer is to be deleted when no copy uses it.
+func (r *Readers) scheduleDeletion(e *reader) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.loadLocked()
+	if r.indexLocked(e.key()) >= 0 {
+		return
+	}
+	if len(r.list) >= maxReaders {
+		if i := slices.IndexFunc(r.list, func(e *reader) bool { return r.copies[e.key()] == 0 }); i >= 0 {
+			r.giveUpLocked(i, "there are too many")
+		}
+	}
+	r.list = append(r.list, e)
+	r.saveLocked()
+}
+
+// removeUser records that a copy no longer uses a consumer, and reports whether it was the last.
+func (r *Readers) removeUser(e *reader) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	key := e.key()
+	if r.copies[key]--; r.copies[key] > 0 {
+		return false
+	}
+	delete(r.copies, key)
+	return true
+}
+
+func (r *Readers) indexLocked(key string) int {
+	return slices.IndexFunc(r.list, func(e *reader) bool { return e.key() == key })
+}
+
+func (r *Readers) removeLocked(i int) {
+	r.endCall(r.list[i])
+	r.list = slices.Delete(r.list, i, i+1)
+	r.saveLocked()
+}
+
+func (r *Readers) giveUpLocked(i int, why string) {
+	e := r.list[i]
+	r.log.Warnf("JetStream account %q: consumer %s of stream %q (%s) is not deleted, %s. If nobody uses it, delete it by hand: it keeps messages", r.account.Name(), e.Name, e.Stream, e.API, why)
+	r.removeLocked(i)
+}
+
+// Begin is called when all existing copies have begun. From then on DeleteUnused
+// deletes.
+func (r *Readers) Begin() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.begun = true
+}
+
+// DeleteUnused asks the origins that can be reached to delete the consumers that no copy uses. It
+// is called about once a second.
+func (r *Readers) DeleteUnused() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.begun {
+		return
+	}
+	r.loadLocked()
+	for i := len(r.list) - 1; i >= 0; i-- {
+		e := r.list[i]
+		if r.copies[e.key()] > 0 {
+			r.endCall(e)
+			continue
+		}
+		select {
+		case a := <-e.answer:
+			r.handleAnswerLocked(i, a)
+		default:
+			r.checkReader(e)
+		}
+	}
+	r.publish.EndBatch()
+}
+
+// handleAnswerLocked acts on the answer about a consumer.
+func (r *Readers) handleAnswerLocked(i int, a *readerAnswer) {
+	e := r.list[i]
+	r.endCall(e)
+	missing := a.Error != nil && (errors.Is(a.Error, api.ErrConsumerNotFound) || errors.Is(a.Error, api.ErrStreamNotFound))
+	switch {
+	case a.Success, missing:
+		if e.logged {
+			r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is deleted", r.account.Name(), e.Name, e.Stream, e.API)
+		}
+		r.removeLocked(i)
+	case a.Error != nil:
+	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
+		r.giveUpLocked(i, "somebody else has made it")
+	case a.PushBound: // perhaps just the deleted copy's interest, whose end has not propagated yet
+		if e.bound++; e.bound >= maxBound {
+			r.giveUpLocked(i, "somebody else reads by it")
+		}
+	default:
+		r.sendCall(e, "DELETE")
+	}
+}
+
+// commonEntries returns the entries of m that other has too.
+func commonEntries(m, other map[string]string) map[string]string {
+	m = maps.Clone(m)
+	maps.DeleteFunc(m, func(k, _ string) bool { _, ok := other[k]; return !ok })
+	return m
+}
+
+// checkReader asks, when it is due, whether a consumer still exists and is still the same.
+func (r *Readers) checkReader(e *reader) {
+	now := time.Now()
+	if now.Before(e.next) {
+		return
+	}
+	if e.wait > originRetry && !e.logged {
+		e.logged = true
+		r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is not needed any more and will be deleted when it can be reached", r.account.Name(), e.Name, e.Stream, e.API)
+	}
+	e.wait = min(max(2*e.wait, originRetry), originPatient)
+	e.next = now.Add(e.wait)
+	r.sendCall(e, "INFO")
+}
+
+// sendCall sends a call about a consumer. The next DeleteUnused picks up the answer, if any.
+func (r *Readers) sendCall(e *reader, what string) {
+	r.endCall(e)
+	reply := "$JSC.R." + nuid.Next()
+	answer := make(chan *readerAnswer, 1)
+	sub, err := r.account.HandleImporting(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		a := new(readerAnswer)
+		if json.Unmarshal(m.Payload(), a) != nil {
+			return true
+		}
+		select {
+		case answer <- a:
+		default:
+		}
+		return true
+	})
+	if err != nil {
+		return // never: the subject is valid
+	}
+	e.sub, e.answer = sub, answer
+	to := apiSubject(r.account, e.API, "CONSUMER."+what+"."+e.Stream+"."+e.Name)
+	if !r.publish.PublishFor(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
+		r.endCall(e)
+	}
+}
+
+func (r *Readers) endCall(e *reader) {
+	if e.sub != nil {
+		r.account.Unhandle(e.sub)
+	}
+	e.sub, e.answer = nil, nil
+}
+
+// apiPrefix returns the subject prefix for calls to a source's server.
+func apiPrefix(src *api.StreamSource) string {
+	if x := src.External; x != nil && x.APIPrefix != "" {
+		return x.APIPrefix
+	}
+	return strings.TrimSuffix(api.Prefix, ".")
+}
+
+// apiSubject returns where a call of an API goes.
+func apiSubject(account *core.Account, prefix, call string) []byte {
+	to := []byte(prefix + "." + call)
+	if m := account.Mappings(); m != nil { // of a domain, which may be this one
+		to, _, _ = m.Map(nil, to)
+	}
+	return to
+}

@@ -1,0 +1,62 @@
+package source
+
+import "bytes"
+
+// maxWaiting bounds the bytes of messages that wait for room in this stream. Further messages are
+// only counted, and are requested again.
+const maxWaiting = 1 << 20
+
+// originQueue holds messages that the stream cannot take now: it is full and refuses new ones, or
+// the account, server or disk is full. The origin still has these messages, or sends them again.
+// [J-93]
+type originQueue struct {
+	messages []incoming
+	bytes    int
+	behind   bool   // there were more
+	confirm  []byte // the flow control request to be answered then, nil for none
+}
+
+// hasMessages reports whether any message waits.
+func (q *originQueue) hasMessages() bool { return len(q.messages) > 0 }
+
+// clear drops the waiting messages, which will be sent again.
+func (q *originQueue) clear() { *q = originQueue{} }
+
+// push puts a message behind the others.
+func (q *originQueue) push(m *incoming) {
+	size := len(m.subject) + len(m.header) + len(m.payload)
+	if q.behind = q.behind || q.hasMessages() && q.bytes+size > maxWaiting; q.behind {
+		return
+	}
+	kept := *m
+	kept.subject, kept.header, kept.payload = bytes.Clone(m.subject), bytes.Clone(m.header), bytes.Clone(m.payload)
+	q.messages = append(q.messages, kept)
+	q.bytes += size
+}
+
+// StoreWaiting stores what has waited, as far as there is room now.
+func (o *Origin) StoreWaiting() {
+	q := &o.waiting
+	if !q.hasMessages() {
+		return
+	}
+	for q.hasMessages() && o.storeMessage(&q.messages[0]) {
+		m := &q.messages[0]
+		q.bytes -= len(m.subject) + len(m.header) + len(m.payload)
+		*m = incoming{}
+		q.messages = q.messages[1:]
+	}
+	if q.hasMessages() {
+		return
+	}
+	behind, confirm := q.behind, q.confirm
+	q.clear()
+	switch {
+	case behind && o.durable:
+		o.resetConsumer(0)
+	case behind:
+		o.Begin()
+	case confirm != nil:
+		o.answerFlowControl(confirm)
+	}
+}

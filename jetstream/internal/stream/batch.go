@@ -1,0 +1,308 @@
+package stream
+
+import (
+	"bytes"
+	"math/big"
+	"slices"
+	"strconv"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+// maxBatchID is the length of the longest batch id.
+const maxBatchID = 64
+
+// atomicBatch is an atomic batch that is being staged: in memory, since nothing
+// is promised before the commit. [J-101] [jetstream-api.md 8.11]
+type atomicBatch struct {
+	id    string
+	msgs  []publication
+	bytes int // of msgs
+	idle  clock.Timer
+}
+
+// staging records what the earlier messages of a committing batch would change, so that the later
+// ones can be checked against it.
+type staging struct {
+	subjects map[string]bool
+	ids      map[string]bool
+	counters map[string]*big.Int
+	n        uint64
+}
+
+// handleAtomic takes one message of an atomic batch.
+func (s *Stream) handleAtomic(p *publication) {
+	s.appendAccepted()
+	if why := s.admitBatch(p); why != nil {
+		s.refuse(p, &refusal{err: why})
+		return
+	}
+	h, id := &p.headers, string(p.headers.BatchID)
+	seq, err := strconv.ParseUint(string(h.BatchSeq), 10, 64)
+	if err != nil {
+		s.refuse(p, &refusal{err: api.ErrAtomicPublishMissingSeq})
+		return
+	}
+	b := s.batches[id]
+	if b == nil {
+		if why := s.admitFirst(p, seq); why != nil {
+			s.refuse(p, &refusal{err: why})
+			if seq != 1 && !p.only {
+				s.adviseAbandoned(id, "incomplete")
+			}
+			return
+		}
+		b = &atomicBatch{id: id}
+		if !p.only {
+			s.openBatch(b)
+		}
+	}
+	why, reason := s.admitNext(b, p, seq)
+	if p.only {
+		s.tryAtomic(b, p, why)
+		return
+	}
+	if why != nil {
+		s.dropBatch(b, reason)
+		s.refuse(p, &refusal{err: why})
+		return
+	}
+	s.stage(b, p)
+	s.clock.Set(&b.idle, s.clock.Now()+int64(s.Env.Limits.MaxBatchTimeout))
+	if h.BatchCommit == nil {
+		s.finish(p, &effect{kind: effectEmpty}, trace.Outcome{Subject: string(p.subject)})
+		return
+	}
+	s.commitBatch(b, p)
+}
+
+// tryAtomic records in a message's trace what the batch would do with it, without changing the
+// batch. why is the error that the message has already failed with, if any. [T-41]
+func (s *Stream) tryAtomic(b *atomicBatch, p *publication, why *api.Error) {
+	if why != nil {
+		s.refuse(p, &refusal{err: why})
+		return
+	}
+	all := atomicBatch{id: b.id, msgs: slices.Clone(b.msgs)}
+	if !bytes.Equal(p.headers.BatchCommit, batchEOB) {
+		m := *p
+		m.item = nil
+		all.msgs = append(all.msgs, m)
+	}
+	if p.headers.BatchCommit != nil {
+		if why := s.checkBatch(&all); why != nil {
+			s.refuse(p, why)
+			return
+		}
+	}
+	s.finishTraced(p, trace.Outcome{Subject: string(p.subject)})
+}
+
+// admitBatch applies the checks that every message of a batch must pass.
+func (s *Stream) admitBatch(p *publication) *api.Error {
+	c := s.Config()
+	switch {
+	case c.Sealed:
+		return api.ErrStreamSealed
+	case !c.AllowAtomicPublish:
+		return api.ErrAtomicPublishDisabled
+	case len(p.headers.BatchID) > maxBatchID:
+		return api.ErrAtomicPublishInvalidBatchID
+	case tooLarge(p, c) && !bytes.Equal(p.headers.BatchCommit, batchEOB):
+		return api.ErrStreamMessageExceedsMaximum
+	}
+	return nil
+}
+
+// admitFirst returns why a message may not begin a batch.
+func (s *Stream) admitFirst(p *publication, seq uint64) *api.Error {
+	l := &s.Env.Limits
+	switch {
+	case seq != 1 || bytes.Equal(p.headers.BatchCommit, batchEOB):
+		return api.ErrAtomicPublishIncompleteBatch
+	case len(s.batches) >= l.MaxBatchInflightPerStream, s.Env.Batches.Atomic.Load() >= int64(l.MaxBatchInflightTotal):
+		return api.ErrAtomicPublishTooManyInflight
+	}
+	return nil
+}
+
+// openBatch begins a batch.
+func (s *Stream) openBatch(b *atomicBatch) {
+	b.idle.Fire = func(int64) { s.dropBatch(b, "timeout") }
+	if s.batches == nil {
+		s.batches = make(map[string]*atomicBatch)
+	}
+	s.batches[b.id] = b
+	s.Env.Batches.Atomic.Add(1)
+}
+
+var batchEOB = []byte("eob")
+
+// admitNext returns the error with which a message ends its batch, if it does, and the reason for
+// the advisory, "" for no advisory.
+func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Error, string) {
+	h := &p.headers
+	commit := h.BatchCommit
+	eob := bytes.Equal(commit, batchEOB)
+	limit := s.Env.Limits.MaxBatchSize
+	switch {
+	case commit != nil && !eob && string(commit) != "1":
+		return api.ErrAtomicPublishInvalidBatchCommit, ""
+	case api.CheckLevel(h.RequiredLevel) != nil:
+		return api.ErrRequiredAPILevel, "unsupported"
+	case seq != uint64(len(b.msgs))+1:
+		return api.ErrAtomicPublishIncompleteBatch, "incomplete"
+	case !eob && len(b.msgs) >= limit:
+		return api.ErrAtomicPublishTooLargeBatch.With(limit), "large"
+	}
+	size := len(p.subject) + len(p.header) + len(p.payload)
+	if !eob && s.isShared() && b.bytes+size > MaxMessageBytes {
+		return api.ErrAtomicPublishTooLargeBatch.With(len(b.msgs)), "large"
+	}
+	if !eob && s.batchBytes+size > s.Env.MaxBufferedBytes {
+		return api.ErrAtomicPublishTooManyInflight, "large"
+	}
+	return nil, ""
+}
+
+// stage adds a message to its batch.
+func (s *Stream) stage(b *atomicBatch, p *publication) {
+	if bytes.Equal(p.headers.BatchCommit, batchEOB) {
+		last := &b.msgs[len(b.msgs)-1]
+		last.header = protocol.AppendWithHeader(nil, last.header, "Nats-Batch-Commit", "1")
+		return
+	}
+	m := publication{
+		subject: bytes.Clone(p.subject), header: bytes.Clone(p.header), payload: bytes.Clone(p.payload),
+	}
+	m.headers.Parse(m.header)
+	b.msgs = append(b.msgs, m)
+	size := len(p.subject) + len(p.header) + len(p.payload)
+	b.bytes += size
+	s.batchBytes += size
+}
+
+// commitBatch stores all messages of a batch, or none.
+func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
+	s.closeBatch(b)
+	if why := s.checkBatch(b); why != nil {
+		s.refuse(p, why)
+		return
+	}
+	recs := make([]store.Record, 0, len(b.msgs))
+	for i := range b.msgs {
+		m := &b.msgs[i]
+		recs = append(recs, store.Record{
+			Time: s.nextTime(), TTL: m.ttl, Subject: m.subject, Header: s.storedHeader(m), Payload: m.payload, Rollup: m.rollup,
+		})
+	}
+	s.must = true
+	before, displaced, previous := s.Messages.State(), s.findDisplaced(recs), s.findPrevious(recs)
+	if _, err := s.change().Append(recs, true); err != nil {
+		s.refuse(p, &refusal{err: api.ErrStreamStoreFailed.With(err), trace: err.Error()})
+		return
+	}
+	s.last = s.Messages.State().LastSeq
+	for i := range recs {
+		r := &recs[i]
+		s.dedupe.Last = string(b.msgs[i].headers.MsgID)
+		s.dedupe.Remember(s.dedupe.Last, r.Seq, s.clock.Now())
+		if previous != nil && !s.nobodyWants(r.Subject) {
+			s.effects = append(s.effects, effect{kind: effectRepublish, record: r, seq: previous[i]})
+		}
+		s.noteStored(r)
+	}
+	s.messagesAppended(before, recs)
+	s.notifyReplaced(before, recs, displaced)
+	for i := range recs {
+		if s.nobodyWants(recs[i].Subject) {
+			s.remove(recs[i].Seq)
+		}
+	}
+	last := &b.msgs[len(b.msgs)-1]
+	s.finish(p, &effect{kind: effectStored, seq: s.last, batch: b.id, count: len(b.msgs), value: last.value}, trace.Outcome{Subject: string(last.subject)})
+}
+
+// checkBatch checks each message against the store and those before it.
+func (s *Stream) checkBatch(b *atomicBatch) *refusal {
+	s.countUsage()
+	s.staged = &staging{subjects: map[string]bool{}, ids: map[string]bool{}, counters: map[string]*big.Int{}}
+	defer func() { s.staged = nil }()
+	for i := range b.msgs {
+		m := &b.msgs[i]
+		if m.headers.ExpectedLastID != nil {
+			return &refusal{err: api.ErrAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")}
+		}
+		if id := m.headers.MsgID; id != nil {
+			if _, dup := s.findDuplicate(id); dup || s.staged.ids[string(id)] {
+				return &refusal{err: api.ErrAtomicPublishContainsDuplicateMessage}
+			}
+			s.staged.ids[string(id)] = true
+		}
+		if why := s.check(m); why != nil {
+			return why
+		}
+		if why := s.admit(m); why != nil {
+			return why
+		}
+		s.raiseTTL(m)
+		s.staged.subjects[string(m.subject)] = true
+		s.staged.n++
+	}
+	return nil
+}
+
+// closeBatch forgets a batch.
+func (s *Stream) closeBatch(b *atomicBatch) {
+	if s.batches[b.id] != b {
+		return
+	}
+	delete(s.batches, b.id)
+	s.clock.Stop(&b.idle)
+	s.batchBytes -= b.bytes
+	s.Env.Batches.Atomic.Add(-1)
+}
+
+// closeBatches discards all open batches, releasing their share of the server's limits.
+func (s *Stream) closeBatches() {
+	for _, b := range s.batches {
+		s.closeBatch(b)
+	}
+	for _, b := range s.fast {
+		s.closeFast(b)
+	}
+}
+
+// dropBatch ends a batch without storing it, and publishes an advisory unless reason is empty.
+func (s *Stream) dropBatch(b *atomicBatch, reason string) {
+	s.closeBatch(b)
+	if reason != "" {
+		s.adviseAbandoned(b.id, reason)
+	}
+}
+
+// adviseAbandoned publishes the advisory.
+func (s *Stream) adviseAbandoned(id, reason string) {
+	s.Advise(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
+		return &events.BatchAdvisory{Advisory: ev, Account: events.ShownAccount(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
+	})
+}
+
+// reconfigureBatches drops the open batches that a new configuration no longer allows.
+func (s *Stream) reconfigureBatches(c *api.StreamConfig) {
+	if !c.AllowAtomicPublish {
+		for _, b := range s.batches {
+			s.dropBatch(b, "incomplete")
+		}
+	}
+	if !c.AllowBatchPublish {
+		for _, b := range s.fast {
+			s.closeFast(b)
+		}
+	}
+}

@@ -1,0 +1,325 @@
+package stream
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// bench is a workbench: a stream whose turns a test calls, and a client that hears all
+// answers. Nothing happens on any other goroutine.
+type bench struct {
+	group   group.Group
+	broker  *core.Broker
+	account *core.Account
+	client  *core.Publisher
+	disk    *vfs.Faults
+	stream  *Stream
+	copies  [2]*Stream // of which stream is one; nil for a stream that has one
+	changes []change   // of its turns that are not agreed on
+	keeps   bool       // it takes nothing back, which is wrong
+
+	watch   func(m *core.Msg) // sees what the client hears, nil for nobody
+	heard   []string          // by the client
+	telling bool              // what is agreed on
+	early   []string          // deliveries that count and that no other copy knew of
+	sure    int               // how much of it rests on what is agreed on
+	acks    map[string]string
+
+	from feed
+}
+
+// feed is a stream FROM that others copy, as far as they see of it.
+type feed struct {
+	messages uint64 // that it has
+	deliver  string // where the consumer of the copy sends
+	next     uint64 // its next message
+	sent     uint64 // how many it has sent
+}
+
+// host has room for everything.
+type host struct{}
+
+func (host) AddUsage(*api.StreamConfig, int64)           {}
+func (host) Refuses(*api.StreamConfig, int64) *api.Error { return nil }
+func (host) NoteRefused(error)                           {}
+func (host) MaxAckPending(*api.StreamConfig) int         { return 0 }
+func (host) AnswerDirect(*Stream, string) ([]*core.Subscription, error) {
+	return nil, nil
+}
+
+// newBench makes a stream.
+func newBench(t *testing.T, cfg *api.StreamConfig) *bench { return newBenchOn(t, vfs.NewMem(), cfg) }
+
+// newBenchOn opens a stream on a disk, or makes one.
+func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
+	t.Helper()
+	b := &bench{disk: &vfs.Faults{FS: disk}, acks: map[string]string{}}
+	log := new(testutil.Log)
+	b.broker = core.New(&b.group, log)
+	b.account = b.broker.Account("APP")
+	b.client = b.broker.NewPublisher(core.KindJetStream)
+	env := &Env{
+		Options: Options{
+			FS: b.disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20,
+			Limits: BatchLimits{MaxBatchInflightPerStream: 1000, MaxBatchInflightTotal: 1000, MaxBatchSize: 100, MaxBatchTimeout: 10 * time.Second},
+		},
+		Account: b.account, Broker: b.broker, Log: log, Interest: new(consumer.Interest), Batches: new(OpenBatches), Host: host{},
+		Readers: source.NewReaders(b.account, b.broker, noFile{}),
+	}
+	b.stream = New(env, cfg, time.Now(), "data")
+	b.stream.Identity, b.stream.Copied = 7, cfg.Replicas > 1
+	b.stream.busy.Lock()
+	err := b.stream.Open(cfg)
+	if err == nil {
+		err = b.stream.Serve()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for subj, handler := range map[string]core.MsgHandler{"_INBOX.*": b.hear, "push": b.hear, api.Prefix + "CONSUMER.CREATE.FROM": b.beginFeed} {
+		if _, err := b.account.Handle(subj, "", handler); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.stream.syncOrigins()
+	return b
+}
+
+// noFile keeps nothing.
+type noFile struct{}
+
+func (noFile) Load() ([]byte, error) { return nil, nil }
+func (noFile) Save([]byte) error     { return nil }
+
+// beginFeed makes the consumer that a copy asks for.
+func (b *bench) beginFeed(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	var q api.ConsumerRequest
+	if err := json.Unmarshal(m.Payload(), &q); err != nil {
+		panic(err) // the server has written it
+	}
+	b.from.deliver, b.from.next, b.from.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
+	answer := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.from.messages+1-b.from.next, b.from.deliver)
+	p.PublishAs(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(answer))
+	return true
+}
+
+// feed sends what a copy does not have yet, if it listens.
+func (b *bench) feed() {
+	f := &b.from
+	for f.deliver != "" && f.next <= f.messages {
+		reply := fmt.Sprintf("$JS.ACK.FROM.C.1.%d.%d.%d.%d", f.next, f.sent+1, time.Now().UnixNano(), f.messages-f.next)
+		if !b.client.PublishAs(b.account, []byte(f.deliver), []byte(reply), fmt.Append(nil, "s.", f.next%3), nil, fmt.Append(nil, "from ", f.next)) {
+			return
+		}
+		f.next, f.sent = f.next+1, f.sent+1
+	}
+}
+
+// copied returns how many messages of FROM have been copied.
+func (b *bench) copied() uint64 {
+	if o := b.stream.origins[0]; !o.IsMirror() {
+		return o.Info().Seq
+	}
+	return b.stream.last
+}
+
+func (b *bench) stop() {
+	b.stream.StopServing()
+	for _, s := range append(b.copies[:], b.stream) {
+		if s != nil {
+			s.Messages.Close()
+		}
+	}
+	b.broker.CloseAll(protocol.ServerShutdown)
+	b.group.Wait()
+}
+
+// hear notes what the client receives, without the numbers that say in which order
+// messages were delivered.
+func (b *bench) hear(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	if b.watch != nil {
+		b.watch(m)
+		return true
+	}
+	text := fmt.Sprintf("%s: %q %q", m.Subject, m.Header(), m.Payload())
+	if t, ok := consumer.ParseAck(m.Reply); ok {
+		name := strings.Split(string(m.Reply), ".")[3]
+		b.acks[fmt.Sprintf("%s %06d", name, t.Stream)] = string(m.Reply)
+		if b.copies[0] != nil && !b.telling && (t.Count > 1 || name != "ALL") { // which may deliver as often as it likes
+			b.early = append(b.early, text)
+		}
+		text = fmt.Sprintf("%s %s %d for the %d. time: %s", name, m.Deliver, t.Stream, t.Count, text)
+	}
+	b.heard = append(b.heard, text)
+	return true
+}
+
+// delivered returns which messages consumers have delivered.
+func (b *bench) delivered() []string { return slices.Sorted(maps.Keys(b.acks)) }
+
+// publish sends a message of the client's.
+func (b *bench) publish(subj, reply, header, payload string) {
+	b.client.PublishFor(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
+}
+
+// call has something done on the stream's goroutine, as an API call does.
+func (b *bench) call(fn func()) {
+	b.stream.inbox.push(item{kind: itemCall, call: func() {
+		b.stream.must = true
+		fn()
+	}})
+}
+
+// turn has the stream work on what clients do.
+func (b *bench) turn(a action) {
+	a.do(b)
+	b.client.EndBatch()
+	s := b.stream
+	s.work = s.inbox.takeAll(s.freeWork())
+	s.runTurn()
+	s.publisher.EndBatch()
+}
+
+// deliver has the consumers deliver all they can.
+func (b *bench) deliver() {
+	for len(b.stream.runnable) > 0 {
+		b.stream.deliver(deliveryBudget)
+	}
+	b.stream.publisher.EndBatch()
+}
+
+// aheadLog is the log of a stream with copies: turns are agreed on when the test says so.
+type aheadLog struct {
+	messages *file.Store
+	bench    *bench
+}
+
+type change struct {
+	index uint64
+	bytes []byte
+}
+
+func (l aheadLog) Commit(index uint64, changed bool, notes []Note) (uint64, bool, error) {
+	if changed || len(notes) > 0 {
+		index++
+	}
+	changes, err := l.messages.Changes(index)
+	if err != nil {
+		return index, false, err
+	}
+	text, err := Encode(notes, changes)
+	if text != nil {
+		l.bench.changes = append(l.bench.changes, change{index, text})
+	}
+	return index, false, err
+}
+
+// ConfirmLead implements entry.Log: the test says who leads.
+func (aheadLog) ConfirmLead() uint64 { return 0 }
+
+// share gives the stream a second copy, with a disk of its own. From then on the one that
+// leads works ahead of what both have.
+func (b *bench) share(t *testing.T) {
+	t.Helper()
+	if err := errors.Join(b.stream.stopLeading(b.stream.commitChanges), b.stream.Messages.Close()); err != nil {
+		t.Fatal(err)
+	}
+	second := b.disk.FS.(*vfs.Mem).Crash(rand.New(rand.NewPCG(0, 0)))
+	for i, disk := range []vfs.FS{b.disk, second} {
+		env := *b.stream.Env
+		env.FS = disk
+		s := New(&env, b.stream.Config(), b.stream.Created, "data")
+		s.busy.Lock()
+		if err := s.Open(s.Config()); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.stopLeading(s.commitChanges); err != nil {
+			t.Fatal(err)
+		}
+		s.log = aheadLog{s.Messages.(*file.Store), b}
+		b.copies[i] = s
+	}
+	b.stream = b.copies[0]
+	if err := b.lead(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// lead has the stream lead.
+func (b *bench) lead() error {
+	s := b.stream
+	s.lead()
+	if err := errors.Join(s.RecoverConsumers(), s.Serve()); err != nil {
+		return err
+	}
+	s.Resume()
+	s.syncOrigins()
+	s.publisher.EndBatch()
+	return nil
+}
+
+// agree has all that was done agreed on, and done by the other copy too.
+func (b *bench) agree() error {
+	s := b.stream
+	s.must = true
+	s.commitTurn()
+	if b.copies[0] != nil {
+		for _, c := range b.changes {
+			if _, err := b.follower().redo(c.index, c.bytes); err != nil {
+				return err
+			}
+		}
+		b.changes, b.telling = nil, true
+		err := s.release(s.index)
+		if b.telling = false; err != nil {
+			return err
+		}
+	}
+	s.publisher.EndBatch()
+	b.sure = len(b.heard)
+	return nil
+}
+
+// follower returns the copy that does not lead.
+func (b *bench) follower() *Stream {
+	if b.stream == b.copies[0] {
+		return b.copies[1]
+	}
+	return b.copies[0]
+}
+
+// loseLead has another copy lead, or the same one again. The client forgets what it had heard
+// of things that were not agreed on.
+func (b *bench) loseLead(another bool) error {
+	s := b.stream
+	take := s.Messages.(*file.Store).Rollback
+	if b.keeps {
+		take = func() error { return s.Messages.(*file.Store).Release(s.index) }
+	}
+	if err := s.stopLeading(take); err != nil {
+		return err
+	}
+	if another {
+		b.stream = b.follower()
+	}
+	b.changes, b.heard = nil, b.heard[:b.sure]
+	return b.lead()
+}

@@ -1,0 +1,239 @@
+package stream
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/nats-io/nuid"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// This file implements consumer.Stream and manages a stream's consumers.
+
+// AddConsumer makes a consumer on the stream's goroutine.
+func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Consumer, error) {
+	c, err := consumer.New(s, &s.consumerEnv, name, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return c, s.register(c)
+}
+
+// register adds a started consumer to the stream.
+func (s *Stream) register(c *consumer.Consumer) error {
+	s.consumers[c.Name()] = c
+	if err := s.addFilters(c); err != nil {
+		return err
+	}
+	if !c.Config().Direct {
+		s.shown.Add(1)
+	}
+	if c.Config().Sourcing {
+		s.feeds++
+	}
+	return nil
+}
+
+// addFilters notes which subjects a consumer is interested in.
+func (s *Stream) addFilters(c *consumer.Consumer) error {
+	for _, f := range c.Filters() {
+		if err := s.byFilter.Insert(f, "", c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Stream) removeFilters(c *consumer.Consumer, filters []string) {
+	for _, f := range filters {
+		s.byFilter.Remove(f, "", c)
+	}
+}
+
+// UpdateConsumer replaces the configuration of a consumer.
+func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) *api.Error {
+	old := c.Filters()
+	if err := c.Update(next); err != nil {
+		return err
+	}
+	s.removeFilters(c, old)
+	if err := s.addFilters(c); err != nil {
+		return api.ErrConsumerCreate.With(err)
+	}
+	return nil
+}
+
+// RemoveConsumer ends a consumer. One that is deleted loses its state too, after its RemoveMeta.
+func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
+	if !c.Close() {
+		return
+	}
+	delete(s.consumers, c.Name())
+	s.removeFilters(c, c.Filters())
+	if !c.Config().Direct {
+		s.shown.Add(-1)
+	}
+	if c.Config().Sourcing {
+		s.feeds--
+	}
+	if !deleted {
+		return
+	}
+	if !c.IsVolatile() {
+		s.forgetState(c.Name())
+		s.deleted.Add(c.Name())
+		s.must = true
+	}
+	if c.Config().Sourcing {
+		s.releaseCopied(c.Filters())
+	} else {
+		s.ReleaseAll(c.Filters())
+	}
+}
+
+// Delete implements consumer.Stream: it deletes a consumer and publishes the advisory.
+func (s *Stream) Delete(c *consumer.Consumer) error {
+	if err := c.RemoveMeta(); err != nil {
+		return err
+	}
+	c.Advise("DELETED", "delete")
+	s.RemoveConsumer(c, true)
+	return nil
+}
+
+// UndoConsumer removes a consumer whose creation could not be committed, even if its file stays.
+func (s *Stream) UndoConsumer(c *consumer.Consumer) error {
+	var kept error
+	failed := s.Call(func() { kept = c.RemoveMeta(); s.RemoveConsumer(c, true) })
+	return errors.Join(kept, failed)
+}
+
+// DeleteConsumers deletes all consumers with their stream.
+func (s *Stream) DeleteConsumers() {
+	s.ending = true
+	for _, c := range s.SortedConsumers() {
+		c.Advise("DELETED", "delete")
+		s.RemoveConsumer(c, false) // its files go with the stream's, all or nothing [J-73]
+	}
+}
+
+// SortedConsumers returns the consumers by name.
+func (s *Stream) SortedConsumers() []*consumer.Consumer {
+	return slices.SortedFunc(maps.Values(s.consumers), func(a, b *consumer.Consumer) int { return cmp.Compare(a.Name(), b.Name()) })
+}
+
+// Backlog returns how many messages are undelivered or unacknowledged, over all consumers except
+// those that feed other streams. Call it on the stream's goroutine.
+func (s *Stream) Backlog() (waiting uint64) {
+	for _, c := range s.consumers {
+		if !c.Config().Direct {
+			waiting += c.Backlog()
+		}
+	}
+	return waiting
+}
+
+// Propose implements consumer.Stream.
+func (s *Stream) Propose(state store.Consumer, ch consumer.Change) (count uint64) {
+	s.change()
+	return ch.Apply(state)
+}
+
+// Confirm implements consumer.Stream.
+func (s *Stream) Confirm(reply []byte) {
+	s.must = true
+	s.effects = append(s.effects, effect{kind: effectEmpty, reply: reply})
+}
+
+// LastSeq implements consumer.Stream.
+func (s *Stream) LastSeq() uint64 { return s.last }
+
+// LastAgreed implements consumer.Stream.
+func (s *Stream) LastAgreed() uint64 { return s.lastAgreed }
+
+// Receive implements consumer.Stream.
+func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
+	it := item{kind: itemConsumer, consumer: c, message: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
+	return s.inbox.enqueue(it, p.DeferClientWork(s))
+}
+
+// Enqueue implements consumer.Stream.
+func (s *Stream) Enqueue(fn func()) { s.inbox.push(item{kind: itemCall, call: fn}) }
+
+// messagesAppended updates the consumers' counts after an append and wakes them.
+func (s *Stream) messagesAppended(before store.State, recs []store.Record) {
+	after := s.Messages.State()
+	stored := uint64(0)
+	for i := range recs {
+		if recs[i].Err == nil {
+			stored++
+		}
+	}
+	if stored == 0 {
+		return
+	}
+	removed := before.Messages + stored - after.Messages
+	s.countEvicted(recs)
+	limit := uint64(max(s.Config().MaxMsgsPerSubject, 0))
+	some := removed > before.Messages || limit > 0 && stored > limit // they may have replaced one another
+	early := false
+	for _, c := range s.consumers {
+		c.CountAppended(recs, before.LastSeq, removed, some)
+		s.Wake(c)
+		early = early || c.Next() > before.LastSeq+1
+	}
+	if early {
+		s.dropEarly(recs)
+	}
+	s.armExpiry()
+}
+
+// messagesRemoved recounts the consumers' pending messages after a removal.
+func (s *Stream) messagesRemoved(before store.State) {
+	if s.Messages.State().Messages == before.Messages {
+		return
+	}
+	for _, c := range s.consumers {
+		c.Recount()
+	}
+}
+
+// EndPulls answers all waiting pulls with "Server Shutdown". [J-48]
+func (s *Stream) EndPulls() {
+	s.logFailure(s.Inspect(func() {
+		for _, c := range s.consumers {
+			c.EndPulls("409 Server Shutdown", true)
+		}
+	}))
+}
+
+// FreeConsumerName returns a random consumer name that is not in use.
+func (s *Stream) FreeConsumerName() string {
+	for {
+		id := nuid.Next()
+		if name := id[len(id)-8:]; s.consumers[name] == nil {
+			return name
+		}
+	}
+}
+
+// VisibleConsumers returns the consumers that users see.
+func (s *Stream) VisibleConsumers() []*consumer.Consumer {
+	return slices.DeleteFunc(s.SortedConsumers(), func(c *consumer.Consumer) bool { return c.Config().Direct })
+}
+
+// Consumer returns the consumer of a name, nil if there is none.
+func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[name] }
+
+// WhyOffline returns why a consumer is offline, "" if it is not.
+func (s *Stream) WhyOffline(name string) string { return s.offline[layout.FileName(name)] }
+
+// NumVisible returns the number of consumers that users see. Any goroutine may call it.
+func (s *Stream) NumVisible() int { return int(s.shown.Load()) }

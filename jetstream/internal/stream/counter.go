@@ -1,0 +1,94 @@
+package stream
+
+import (
+	"math/big"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+const counterSources = "Nats-Counter-Sources"
+
+// addIncrement adds the increment to the counter of the subject.
+func (s *Stream) addIncrement(p *publication) *refusal {
+	if p.headers.Increment == nil {
+		return &refusal{err: api.ErrMessageIncrMissing}
+	}
+	value, ok := headers.ParseCounter(string(p.headers.Increment))
+	if !ok {
+		return &refusal{err: api.ErrMessageIncrInvalid}
+	}
+	now, sources, err := s.readCounter(string(p.subject))
+	if err != nil {
+		return &refusal{err: err}
+	}
+	if sources != "" {
+		p.header = protocol.AppendWithHeader(nil, p.header, counterSources, sources)
+	} else if protocol.HeaderValue(p.header, counterSources) != nil {
+		p.header = protocol.AppendWithoutHeader(nil, p.header, counterSources)
+	}
+	return s.setCounter(p, value.Add(value, now))
+}
+
+// readCounter returns the value of a subject's counter and its Nats-Counter-Sources header, which
+// every message of the counter carries forward. [ADR-49]
+func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *api.Error) {
+	s.appendAccepted()
+	switch missing := s.Messages.LastFor(subj, 0, &s.scratch); {
+	case store.ReadFailure(missing) != nil: // counting from 0 would confirm a wrong value
+		return nil, "", api.ErrStreamStoreFailed.With(store.ReadFailure(missing))
+	case missing != nil:
+		value = new(big.Int)
+	default:
+		sources = string(protocol.HeaderValue(s.scratch.Header, counterSources))
+	}
+	if s.staged != nil {
+		if v := s.staged.counters[subj]; v != nil {
+			return v, sources, nil
+		}
+	}
+	if value != nil {
+		return value, "", nil
+	}
+	v, ok := headers.CounterIn(s.scratch.Payload)
+	if !ok {
+		return nil, "", api.ErrMessageCounterBroken
+	}
+	return v, sources, nil
+}
+
+// setCounter makes v the payload of the message.
+func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
+	p.value = v.String()
+	p.payload = []byte(`{"val":"` + p.value + `"}`)
+	if limit := s.Env.MaxPayload; limit > 0 && int64(len(p.header)+len(p.payload)) > limit {
+		return &refusal{err: api.ErrStreamMessageExceedsMaximum}
+	}
+	if s.staged != nil {
+		s.staged.counters[string(p.subject)] = v
+	}
+	return nil
+}
+
+// countSource adds to a counter the growth of its source's counter since the last message from
+// there. Values are totals, so adding them whole would count twice. [jetstream-api.md 8.9]
+func (s *Stream) countSource(of source.Copied, p *publication) bool {
+	value, ok := headers.CounterIn(p.payload)
+	if !ok {
+		return false
+	}
+	total, text, err := s.readCounter(string(p.subject))
+	if err != nil {
+		return false
+	}
+	next, grown := headers.GrowSource(text, of.Source, string(of.Subject), value)
+	if grown == nil {
+		return false
+	}
+	p.header = protocol.AppendWithHeader(nil, p.header, counterSources, next)
+	p.header = protocol.AppendWithHeader(nil, p.header, "Nats-Incr", grown.String())
+	return s.setCounter(p, grown.Add(grown, total)) == nil
+}

@@ -1,0 +1,151 @@
+package stream
+
+// Hot path.
+
+import (
+	"encoding/json"
+
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// findDuplicate finds the message that was stored under an id before.
+func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
+	s.dedupe.Expire(s.clock.Now())
+	if _, ok := s.dedupe.Find(id, s.clock.Now()); !ok {
+		return 0, false
+	}
+	s.appendAccepted() // it may be from this turn, with no final sequence yet
+	return s.dedupe.Find(id, s.clock.Now())
+}
+
+const (
+	dedupeName = "dedupe"
+	// dedupeEvery is the number of messages after which the ids are saved again.
+	dedupeEvery = 100_000
+)
+
+// saveDedupe saves the message ids of the duplicate window to disk.
+func (s *Stream) saveDedupe() {
+	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isShared() { // copies have Mark
+		return
+	}
+	s.dedupe.Expire(s.clock.Now())
+	m := Saved{Seq: s.last, Last: s.dedupe.Last, IDs: s.dedupe.Rows()}
+	if err := s.writeIDs(&m); err != nil {
+		s.Env.Log.Warnf("JetStream stream '%s > %s': save message ids: %v", s.Env.Account.Name(), s.Name, err)
+		return
+	}
+	s.savedIDs.Store(s.last)
+}
+
+// writeIDs encodes, encrypts and writes saved ids.
+func (s *Stream) writeIDs(m *Saved) error {
+	o := s.Env
+	text, err := json.Marshal(m)
+	if err == nil {
+		text, err = format.Seal(o.Cipher, o.Key, text)
+	}
+	if err != nil {
+		return err
+	}
+	return metafile.WriteHint(o.FS, s.Dir, dedupeName, text)
+}
+
+// saveDedupeLater calls saveDedupe after the turn is committed. If a saved id's message were rolled
+// back, the id would point to another message after a restart.
+func (s *Stream) saveDedupeLater() {
+	s.AfterTurn(func(err error) {
+		if err == nil {
+			s.saveDedupe()
+		}
+	})
+}
+
+// loadDedupe reads what saveDedupe wrote and returns the last sequence it covers, 0 for none.
+func (s *Stream) loadDedupe() (uint64, error) {
+	if s.Dir == "" {
+		return 0, nil
+	}
+	o := s.Env
+	meta, err := metafile.Read(o.FS, s.Dir, dedupeName)
+	if err != nil || meta.Damaged {
+		return 0, vfs.Shortage(err) // else the ids are recovered from the messages
+	}
+	var m Saved
+	text, err := format.Unseal(o.Cipher, [][]byte{o.Key, o.PreviousKey}, meta.Data)
+	if err != nil || json.Unmarshal(text, &m) != nil || m.Seq > s.Messages.State().LastSeq {
+		return 0, nil //nolint:nilerr // they are recovered from the messages
+	}
+	for _, r := range m.IDs {
+		s.dedupe.Remember(r.ID, r.Seq, r.At)
+	}
+	s.dedupe.Last = m.Last
+	return m.Seq, nil
+}
+
+// recoverDedupe restores the ids in the duplicate window and that of the last message, from the
+// saved ids and from the messages stored after them. It fails only for a shortage that passes.
+func (s *Stream) recoverDedupe(now int64) error {
+	s.dedupe = IDs{Window: s.Config().Duplicates}
+	known, err := s.loadDedupe()
+	s.savedIDs.Store(known)
+	state := s.Messages.State()
+	if err != nil || state.Messages == 0 || known == state.LastSeq {
+		return err
+	}
+	last, err := s.lastID()
+	if s.dedupe.Last = last; err != nil || s.dedupe.Window <= 0 {
+		return err
+	}
+	for seq := max(known+1, s.Messages.SeqByTime(now-int64(s.dedupe.Window))); seq <= state.LastSeq; seq++ {
+		at, err := s.Messages.Next(nil, seq, &s.scratch)
+		if vfs.Short(err) {
+			return err
+		}
+		if err != nil && at == 0 {
+			break
+		}
+		seq = at
+		if id := protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id"); err == nil && len(id) > 0 {
+			s.dedupe.Remember(string(id), seq, s.scratch.Time)
+		}
+	}
+	s.dedupe.Last = last
+	return nil
+}
+
+// rewindIDs resets s.last and forgets the ids of the rolled-back messages behind it.
+func (s *Stream) rewindIDs(last uint64) {
+	before := s.last
+	s.last = last
+	s.dedupe.Undo(s.last)
+	if s.last == before {
+		return
+	}
+	s.dedupe.Last, _ = s.lastID()                // after an error the window may have it
+	if id := s.dedupe.FindID(s.last); id != "" { // the message itself may be gone
+		s.dedupe.Last = id
+	}
+}
+
+// lastID returns the id of the last message, "" if it has none or is gone. It fails only for a shortage.
+func (s *Stream) lastID() (string, error) {
+	if err := s.Messages.Load(s.Messages.State().LastSeq, &s.scratch); err != nil {
+		return "", vfs.Shortage(err)
+	}
+	return string(protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id")), nil
+}
+
+// rewind resets the stream to the state of its store after a commit was rolled back.
+func (s *Stream) rewind(last uint64) {
+	s.recs, s.owners, s.appended = s.recs[:0], s.owners[:0], 0
+	s.rewindIDs(last)
+	s.rewindSchedules()
+	for _, c := range s.consumers {
+		c.Rewind()
+	}
+	s.clock.SetBefore(&s.expiry, s.clock.Now()+int64(expireStep))
+}

@@ -1,0 +1,41 @@
+package stream
+
+import (
+	"errors"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// FindMessage reads the message that a request selects. A search for the next message skips damaged
+// ones.
+func FindMessage(messages store.Stream, q *api.MsgGetRequest, rec *store.Record) error {
+	switch {
+	case q.LastFor != "":
+		return messages.LastFor(q.LastFor, 0, rec)
+	case q.NextFor != "" || q.StartTime != nil:
+		f := filterOf(q)
+		seq, err := messages.Next(f, startSeq(messages, q), rec)
+		for errors.Is(err, store.ErrLost) {
+			seq, err = messages.Next(f, seq+1, rec)
+		}
+		return err
+	}
+	return messages.Load(q.Seq, rec)
+}
+
+// filterOf returns the subject filter of a request, nil for none.
+func filterOf(q *api.MsgGetRequest) *store.Filter {
+	if q.NextFor == "" {
+		return nil
+	}
+	return store.NewFilter(q.NextFor)
+}
+
+// startSeq returns the sequence at which a request starts.
+func startSeq(messages store.Stream, q *api.MsgGetRequest) uint64 {
+	if q.StartTime != nil {
+		return messages.SeqByTime(store.Nanos(*q.StartTime))
+	}
+	return max(q.Seq, 1)
+}

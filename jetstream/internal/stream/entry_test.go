@@ -1,0 +1,42 @@
+package stream
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// An entry of a stream's log comes from another server: it is as it was, or refused.
+func FuzzEntry(f *testing.F) {
+	whole, err := Encode([]Note{
+		{Kind: Consumer, Consumer: layout.ConsumerNote{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
+		{Kind: Consumer, Consumer: layout.ConsumerNote{Name: "GONE"}},
+		{Kind: ID, ID: Row{ID: "id", Seq: 7, At: 1e18}},
+		{Kind: Config, Config: &api.StreamConfig{Name: "S"}},
+		{Kind: Totals, Totals: catchup.Totals{Messages: 1, Bytes: 2, First: 3, Last: 4, Subjects: 5, Consumers: 6}},
+	}, []byte("changes"))
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(whole)
+	f.Add(whole[:9])
+	f.Add([]byte{entryVersion, 0xff, 0xff, 0xff, 0x7f})
+	f.Fuzz(func(t *testing.T, b []byte) {
+		notes, changes, err := Parse(b)
+		if err != nil {
+			return
+		}
+		again, err := Encode(notes, changes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		notes2, changes2, err := Parse(again)
+		if len(notes)+len(changes) > 0 && (err != nil || !bytes.Equal(changes, changes2) || !reflect.DeepEqual(notes, notes2)) {
+			t.Errorf("%q is read as %+v, and written again as %+v: %v", b, notes, notes2, err)
+		}
+	})
+}

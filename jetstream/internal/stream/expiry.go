@@ -1,0 +1,100 @@
+package stream
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+const (
+	// expireBatch is how many messages may expire in one turn.
+	expireBatch = 1024
+	// expireStep is the minimum time between two expiry checks. [J-26]
+	expireStep = 50 * time.Millisecond
+)
+
+// expire removes expired messages and leaves delete markers if configured. [J-26] [J-97] [J-98]
+func (s *Stream) expire() {
+	c := s.Config()
+	if c.MaxAge <= 0 && !c.AllowMsgTTL {
+		s.clock.Stop(&s.expiry)
+		return
+	}
+	s.appendAccepted()
+	due, next := s.Messages.Expired(s.clock.Now(), expireBatch, nil)
+	before := s.Messages.State()
+	switch {
+	case len(due) == expireBatch:
+		s.clock.Set(&s.expiry, s.clock.Now()+1)
+	case next > 0:
+		s.clock.Set(&s.expiry, max(next, s.clock.Now()+int64(expireStep)))
+	default:
+		s.clock.Stop(&s.expiry)
+	}
+	for _, seq := range due {
+		s.expireOne(seq, c) // after the timer is set: a marker may move it up
+	}
+	if len(due) > 0 {
+		s.must = true
+		s.messagesRemoved(before)
+	}
+}
+
+// expireOne removes one message.
+func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
+	marker := false
+	subj := ""
+	if c.SubjectDeleteMarkerTTL > 0 && s.Messages.Load(seq, &s.scratch) == nil {
+		subj = string(s.scratch.Subject)
+		marker = s.Messages.SubjectState(subj).Last == seq && !headers.IsMarker(s.scratch.Header)
+	}
+	s.TraceSeq(events.Expire, seq, "", 0)
+	s.remove(seq)
+	s.notifyRemoved(seq)
+	if marker {
+		s.storeDeleteMarker(subj, c.SubjectDeleteMarkerTTL)
+	}
+}
+
+// storeDeleteMarker stores a marker for a subject whose last message has expired.
+func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
+	header := fmt.Sprintf(api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
+	s.must = true
+	s.recs = append(s.recs, store.Record{Time: s.nextTime(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
+	s.owners = append(s.owners, owner{})
+	s.last++
+	s.appendAccepted()
+}
+
+// armExpiry makes sure that the expiry timer fires within max_age.
+func (s *Stream) armExpiry() {
+	if age := s.Config().MaxAge; age > 0 {
+		s.clock.SetBefore(&s.expiry, store.Later(s.clock.Now(), age))
+	}
+}
+
+// noteStored arms the timers for a new message's TTL and schedule.
+func (s *Stream) noteStored(r *store.Record) {
+	if at := r.Expires(); at > 0 {
+		s.clock.SetBefore(&s.expiry, at)
+	}
+	if s.Config().AllowMsgSchedules {
+		s.noteSchedule(r)
+	}
+}
+
+// raiseTTL raises a message's TTL to the delete marker TTL if it is shorter. [jetstream-api.md 8.8]
+func (s *Stream) raiseTTL(p *publication) {
+	c := s.Config()
+	m := c.SubjectDeleteMarkerTTL
+	if m <= 0 || c.MaxMsgsPerSubject == 1 || p.ttl <= 0 || p.ttl >= m {
+		return
+	}
+	p.ttl = m
+	p.header = protocol.AppendWithHeader(nil, p.header, "Nats-TTL", fmt.Sprint(int64(m/time.Second)))
+}

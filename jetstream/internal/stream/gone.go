@@ -1,0 +1,118 @@
+package stream
+
+import (
+	"errors"
+	"math"
+
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// A message may be removed while consumers wait for its acknowledgement. They must be notified, or
+// it would keep counting against max_ack_pending. [J-42]
+
+// isRemoved reports whether a message was removed.
+func (s *Stream) isRemoved(seq uint64) bool {
+	err := s.Messages.Load(seq, &s.scratch)
+	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
+}
+
+// hasWaitingConsumers reports whether any consumer must be notified of single removals.
+func (s *Stream) hasWaitingConsumers() bool {
+	return s.anyConsumer((*consumer.Consumer).TracksRemovals)
+}
+
+// findDisplaced returns the sequences that the per-subject limit may remove when recs are appended,
+// if any consumer tracks removals. They cannot be identified after the append.
+func (s *Stream) findDisplaced(recs []store.Record) (list []uint64) {
+	limit := s.Config().MaxMsgsPerSubject
+	if limit <= 0 || !s.hasWaitingConsumers() {
+		return nil
+	}
+	added := make(map[string]int64)
+	for i := range recs {
+		added[string(recs[i].Subject)]++
+	}
+	for subj, n := range added {
+		have := s.Messages.SubjectState(subj)
+		seq := have.First
+		for n = min(int64(have.Messages)+n-limit, int64(have.Messages)); n > 0; n-- {
+			list = append(list, seq)
+			if n == 1 {
+				break
+			}
+			var err error
+			if seq, err = s.Messages.Next(store.NewFilter(subj), seq+1, &s.scratch); err != nil {
+				break
+			}
+		}
+	}
+	return list
+}
+
+// notifyReplaced notifies the consumers of the messages that appended records have removed:
+// by rolling up, which is a purge, or by the limits.
+func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displaced []uint64) {
+	for i := range recs {
+		switch r := &recs[i]; {
+		case r.Err != nil:
+		case r.Rollup == store.RollupSubject:
+			s.notifyPurged(&store.Purge{Filter: string(r.Subject)})
+		case r.Rollup == store.RollupAll:
+			s.notifyPurged(&store.Purge{})
+		}
+	}
+	for _, seq := range displaced {
+		if s.isRemoved(seq) {
+			s.notifyRemoved(seq)
+		}
+	}
+	first := s.Messages.State().FirstSeq
+	if first <= before.FirstSeq || !s.hasWaitingConsumers() {
+		return
+	}
+	for _, c := range s.SortedConsumers() {
+		for _, seq := range c.WaitsFor(first) {
+			c.NoteRemoved(seq)
+		}
+	}
+}
+
+// notifyLimits notifies the consumers of new limits, which may have removed any message.
+func (s *Stream) notifyLimits() {
+	for _, c := range s.SortedConsumers() {
+		c.ForgetGone()
+		for _, seq := range c.WaitsFor(math.MaxUint64) {
+			if s.isRemoved(seq) {
+				c.NoteRemoved(seq)
+			}
+		}
+	}
+}
+
+// notifyRemoved notifies the consumers of the removal of a message that they may be waiting for.
+func (s *Stream) notifyRemoved(seq uint64) {
+	if !s.hasWaitingConsumers() {
+		return
+	}
+	for _, c := range s.SortedConsumers() {
+		c.NoteRemoved(seq)
+	}
+}
+
+// notifyPurged notifies the consumers of a purge, which moves them to the first message also
+// when there was nothing left to remove. [jetstream-api.md 6.3]
+func (s *Stream) notifyPurged(p *store.Purge) {
+	after := s.Messages.State()
+	left := after.FirstSeq // first remaining sequence that matches the filter
+	if p.Filter != "" {
+		if seq, err := s.Messages.Next(store.NewFilter(p.Filter), after.FirstSeq, &s.scratch); err == nil {
+			left = seq
+		} else if errors.Is(err, store.ErrNotFound) {
+			left = after.LastSeq + 1
+		}
+	}
+	for _, c := range s.SortedConsumers() {
+		c.NotePurge(p.Filter, left, after.FirstSeq)
+	}
+}

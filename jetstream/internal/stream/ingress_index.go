@@ -1,0 +1,142 @@
+package stream
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
+)
+
+// SubjectIndex finds the streams of a system by subject. It implements core.Streams. Any goroutine may use
+// it.
+type SubjectIndex struct {
+	// NewThrottle returns the throttle of a stream. It is immutable.
+	NewThrottle func(account, stream string) *Throttle
+
+	mu       sync.RWMutex // guards the field below
+	accounts map[string]*accountIndex
+}
+
+// accountIndex is the streams of one account.
+type accountIndex struct {
+	byName    map[string]*indexEntry
+	bySubject *sublist.Sublist[*indexEntry]
+}
+
+// indexEntry is a stream in the index.
+type indexEntry struct {
+	name     string
+	subjects []string // guarded by Index.mu
+	throttle *Throttle
+	// lacksLeader is immutable.
+	lacksLeader func() bool
+}
+
+// Remove forgets a stream.
+func (x *SubjectIndex) Remove(account, stream string) { x.Set(account, stream, nil, nil) }
+
+// Set records the subjects of a stream. lacksLeader reports whether it is known to have no leader; that of
+// the first call stays.
+func (x *SubjectIndex) Set(account, stream string, subjects []string, lacksLeader func() bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	a := x.accounts[account]
+	if a == nil {
+		a = &accountIndex{byName: make(map[string]*indexEntry), bySubject: sublist.New[*indexEntry]()}
+	}
+	e := a.byName[stream]
+	if e == nil {
+		e = &indexEntry{name: stream, throttle: x.NewThrottle(account, stream), lacksLeader: lacksLeader}
+	}
+	for _, subj := range e.subjects {
+		a.bySubject.Remove(subj, "", e)
+	}
+	e.subjects = slices.Clone(subjects)
+	for _, subj := range subjects {
+		_ = a.bySubject.Insert(subj, "", e) // an invalid subject matches no message
+	}
+	if a.byName[stream] = e; len(subjects) == 0 && lacksLeader == nil {
+		delete(a.byName, stream)
+	}
+	if x.accounts == nil {
+		x.accounts = make(map[string]*accountIndex)
+	}
+	if x.accounts[account] = a; len(a.byName) == 0 {
+		delete(x.accounts, account)
+	}
+}
+
+// Clear forgets all streams.
+func (x *SubjectIndex) Clear() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.accounts = nil
+}
+
+// find returns the stream that has a subject, nil if none has. The subjects of streams do not overlap.
+func (x *SubjectIndex) find(account string, subject []byte) *indexEntry {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if a := x.accounts[account]; a != nil {
+		if found := a.bySubject.Match(subject).Plain; len(found) > 0 {
+			return found[0]
+		}
+	}
+	return nil
+}
+
+// Find implements core.Streams.
+func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
+	if e := x.find(acc.Name(), subject); e != nil {
+		return e.name
+	}
+	// Nobody may subscribe because the consumer is unknown, so that says nothing about the leader.
+	if e := x.findByName(acc.Name(), consumerStream(subject)); e != nil && e.lacksLeader() {
+		return e.name
+	}
+	return ""
+}
+
+func (x *SubjectIndex) findByName(account string, stream []byte) *indexEntry {
+	if len(stream) == 0 {
+		return nil
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if a := x.accounts[account]; a != nil {
+		return a.byName[string(stream)]
+	}
+	return nil
+}
+
+// fullAckDots is how many dots follow the prefix of an acknowledgement's subject if that begins with a
+// domain and an account.
+const fullAckDots = 8
+
+// consumerStream returns the stream that the subject of a pull request or an acknowledgement names, nil for
+// other subjects.
+func consumerStream(subject []byte) []byte {
+	dot := []byte{'.'}
+	rest, ok := bytes.CutPrefix(subject, []byte("$JS.API.CONSUMER.MSG.NEXT."))
+	if !ok {
+		if rest, ok = bytes.CutPrefix(subject, []byte("$JS.ACK.")); !ok {
+			return nil
+		}
+		if bytes.Count(rest, dot) >= fullAckDots {
+			_, rest, _ = bytes.Cut(rest, dot)
+			_, rest, _ = bytes.Cut(rest, dot)
+		}
+	}
+	stream, _, _ := bytes.Cut(rest, dot)
+	return stream
+}
+
+// Forwarded implements core.Streams.
+func (x *SubjectIndex) Forwarded(acc *core.Account, subject []byte, size int) core.Throttle {
+	if e := x.find(acc.Name(), subject); e != nil && e.throttle.Add(size) {
+		return e.throttle
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package stream
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+)
+
+const (
+	limit = 16 << 20
+	chunk = 128 << 10
+)
+
+// fakeInbox is a stream that takes rate bytes a second.
+type fakeInbox struct {
+	mu      sync.Mutex
+	backlog Backlog
+	rate    int64
+	at      time.Time
+	most    int64
+	err     error
+}
+
+func (in *fakeInbox) receive(size int64) (Backlog, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	b := &in.backlog
+	b.Queued = max(b.Queued-int64(time.Since(in.at).Seconds()*float64(in.rate)), 0) + size
+	b.Received, b.Limit = b.Received+size, limit
+	in.at, in.most = time.Now(), max(in.most, b.Queued)
+	return *b, in.err
+}
+
+func (in *fakeInbox) throttle() *Throttle {
+	return NewThrottle(core.New(new(group.Group), nil), limit, func() (Backlog, error) { return in.receive(0) })
+}
+
+// publish sends size bytes as a connection does, and returns how long that takes.
+func (in *fakeInbox) publish(t *Throttle, size int) time.Duration {
+	began := time.Now()
+	for range size / chunk {
+		_, _ = in.receive(chunk)
+		for t.Add(chunk); ; {
+			relief := t.Relief()
+			if relief == nil {
+				break
+			}
+			<-relief
+		}
+	}
+	return time.Since(began)
+}
+
+// settle lets the goroutines of the throttles end.
+func settle() { <-time.After(time.Minute) }
+
+func TestServersShareASlowStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer settle()
+		in := &fakeInbox{rate: 8 << 20}
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				if took := in.publish(in.throttle(), 32<<20); took < 24*time.Second || took > 33*time.Second {
+					t.Errorf("a publisher is done after %v, want all at about 32s", took)
+				}
+			})
+		}
+		wg.Wait()
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		if in.most > limit {
+			t.Errorf("the inbox had %d bytes, more than its limit", in.most)
+		}
+	})
+}
+
+func TestNobodyWaitsInVain(t *testing.T) {
+	for name, c := range map[string]struct {
+		err  error
+		most time.Duration
+	}{
+		"frozen stream":   {nil, StallTimeout},
+		"no leader":       {errors.New("no leader"), StallTimeout},
+		"earlier version": {ErrNoBacklog, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				defer settle()
+				in := &fakeInbox{err: c.err}
+				throttle := in.throttle()
+				if took := in.publish(throttle, 10*limit); took < c.most || took > c.most+time.Second {
+					t.Errorf("the publisher waits %v, want %v", took, c.most)
+				}
+				in.mu.Lock()
+				in.rate, in.err = limit, nil
+				in.mu.Unlock()
+				settle()
+				if took := in.publish(throttle, 10*limit); c.most > 0 && took < 9*time.Second {
+					t.Errorf("once the stream goes on the publisher takes %v, and is not slowed down", took)
+				}
+			})
+		})
+	}
+}
+
+func TestIndex(t *testing.T) {
+	b := core.New(new(group.Group), nil)
+	acc := b.Account(core.GlobalAccount)
+	x := &SubjectIndex{NewThrottle: func(string, string) *Throttle { return NewThrottle(b, 1<<30, nil) }}
+	want := func(subject, stream string) {
+		t.Helper()
+		if got := x.Find(acc, []byte(subject)); got != stream {
+			t.Errorf("%s belongs to %q, want %q", subject, got, stream)
+		}
+	}
+	x.Set("OTHER", "THEIRS", []string{">"}, func() bool { return false })
+	x.Set(acc.Name(), "A", []string{"a.>", "b"}, func() bool { return false })
+	want("a.x", "A")
+	want("c", "")
+	x.Set(acc.Name(), "A", []string{"b", "c"}, func() bool { return false })
+	want("a.x", "")
+	want("c", "A")
+	subject := []byte("b")
+	if n := testing.AllocsPerRun(100, func() { x.Forwarded(acc, subject, chunk) }); n != 0 {
+		t.Errorf("a forwarded message allocates %v times", n)
+	}
+	x.Remove(acc.Name(), "A")
+	want("b", "")
+	x.Set(acc.Name(), "A", []string{"b"}, func() bool { return false })
+	x.Clear()
+	want("b", "")
+}

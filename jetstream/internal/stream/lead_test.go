@@ -1,0 +1,491 @@
+package stream
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// A stream loses and gets back its lead between any two turns: what was not agreed on is
+// taken back, all that only leaders have is made anew from the store, and clients who got no
+// answer try again. Nobody can tell it from one that has led all the time.
+func TestLeadLostBetweenTurns(t *testing.T) {
+	from, to := testutil.Seeds(60)
+	lost, back := 0, 0
+	for seed := from; seed < to; seed++ {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRivals(t, seed)
+			defer r.stop()
+			if err := r.run(); err != nil {
+				t.Fatalf("seed %d, step %d: %v (MIDGE_CRASH_SEED=%d runs it alone)\n%s", seed, r.steps, err, seed, strings.Join(r.told, "\n"))
+			}
+			lost, back = lost+r.lost, back+r.back
+		})
+	}
+	t.Logf("the lead was lost %d times, and %d turns were taken back", lost, back)
+}
+
+// What a new leader fails to make anew is found, and so is what it fails to take back.
+func TestLeadLostForGood(t *testing.T) {
+	for name, forget := range map[string]func(s *Stream){
+		"ids":       func(s *Stream) { s.dedupe = IDs{Window: s.dedupe.Window} },
+		"schedules": func(s *Stream) { s.schedules = nil },
+		"expiry":    func(s *Stream) { s.clock.Stop(&s.expiry) },
+		"consumers": func(s *Stream) {
+			for _, c := range s.consumers {
+				c.Close()
+			}
+		},
+		"copying": func(s *Stream) {
+			for _, o := range s.origins {
+				o.Leave()
+			}
+		},
+		"position of the copy": func(s *Stream) {
+			if len(s.Config().Sources) > 0 {
+				s.forgetState(source.CursorName(s.Config().Sources[0]))
+			}
+		},
+		"ids of unwanted messages": func(s *Stream) {
+			for _, r := range s.dedupe.Rows() {
+				if s.Messages.Load(r.Seq, &s.scratch) != nil {
+					s.dedupe.Remove(r.ID)
+				}
+			}
+		},
+		"last sequence":            func(s *Stream) { s.last++ },
+		"taking back what is lost": nil,
+	} {
+		found := false
+		for seed := uint64(0); seed < 40 && !found; seed++ {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRivals(t, seed)
+				defer r.stop()
+				r.forget, r.shaky.keeps = forget, forget == nil
+				found = r.run() != nil
+			})
+		}
+		if !found {
+			t.Errorf("nobody misses: %s", name)
+		}
+	}
+}
+
+// rivals are two streams with the same work: one leads all the time, the other loses its
+// lead now and then.
+type rivals struct {
+	rng           *rand.Rand
+	steady, shaky *bench
+	under         []action        // done, and not agreed on by the shaky one
+	forget        func(s *Stream) // something that the shaky one has as leader; nil for nothing
+
+	steps, lost, back int
+	told              []string // what was done, for whoever looks for a fault
+}
+
+// action is something that clients do. They do it again if they are left without an answer.
+type action struct {
+	name string
+	do   func(b *bench)
+	asks bool // for messages
+}
+
+// newRivals makes them. Clients do things at whole seconds, and each kind of wait ends at
+// another fraction of one: what comes first at the same time is not said.
+func newRivals(t *testing.T, seed uint64) *rivals {
+	r := &rivals{rng: rand.New(rand.NewPCG(seed, 11))}
+	cfg := r.streamConfig(t)
+	r.steady, r.shaky = newBench(t, cfg), newBench(t, cfg)
+	filter := "s.>"
+	if cfg.Retention != api.WorkQueueRetention {
+		filter = "s.1"
+		if cfg.Retention != api.InterestRetention || r.rng.IntN(2) == 0 { // else nobody wants some messages
+			r.addConsumer(t, api.ConsumerConfig{Durable: "ALL", AckPolicy: api.AckAll, MaxDeliver: -1})
+		}
+		r.addConsumer(t, api.ConsumerConfig{Durable: "PUSH", AckPolicy: api.AckExplicit, DeliverSubject: "push", FilterSubject: "s.2", AckWait: 3110 * time.Millisecond, MaxDeliver: 2})
+	}
+	r.addConsumer(t, api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, FilterSubject: filter, AckWait: 4220 * time.Millisecond, MaxDeliver: 3})
+	r.shaky.share(t)
+	return r
+}
+
+func (r *rivals) streamConfig(t *testing.T) *api.StreamConfig {
+	cfg := &api.StreamConfig{
+		Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: 10 * time.Second, AllowRollup: true, AllowMsgTTL: true,
+		AllowAtomicPublish: true, AllowBatchPublish: true,
+		Retention: []api.Retention{api.LimitsRetention, api.InterestRetention, api.WorkQueueRetention}[r.rng.IntN(3)],
+	}
+	from := &api.StreamSource{Name: "FROM"}
+	switch r.rng.IntN(8) { // no stream makes messages by schedules and copies others
+	case 0:
+		cfg.Mirror, cfg.Subjects, cfg.AllowAtomicPublish, cfg.AllowBatchPublish = from, nil, false, false
+	case 1, 2:
+		cfg.Sources = []*api.StreamSource{from}
+	default:
+		cfg.AllowMsgSchedules = true
+	}
+	if r.rng.IntN(2) == 0 {
+		cfg.MaxMsgs = int64(5 + r.rng.IntN(20))
+	}
+	if r.rng.IntN(2) == 0 {
+		cfg.MaxMsgsPerSubject = int64(1 + r.rng.IntN(4))
+	}
+	if r.rng.IntN(2) == 0 {
+		cfg.MaxAge = time.Duration(10+r.rng.IntN(20))*time.Second + 50*time.Millisecond
+	}
+	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20, Origin: func(string) *api.StreamConfig { return nil }}, false); err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+func (r *rivals) addConsumer(t *testing.T, cfg api.ConsumerConfig) {
+	if err := cfg.Prepare(&api.ConsumerEnv{Stream: r.steady.stream.Config()}, false); err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range []*bench{r.steady, r.shaky} {
+		own := cfg
+		if _, err := b.stream.AddConsumer(cfg.Durable, &own); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.agree(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (r *rivals) stop() {
+	r.steady.stop()
+	r.shaky.stop()
+}
+
+func (r *rivals) run() error {
+	for r.steps = range 150 {
+		if len(r.steady.stream.origins) > 0 && r.rng.IntN(8) == 0 {
+			if err := r.copy(); err != nil {
+				return err
+			}
+		}
+		a := r.next()
+		r.told = append(r.told, a.name)
+		if a.asks {
+			if err := r.settle(); err != nil {
+				return err
+			}
+		}
+		r.steady.turn(a)
+		r.shaky.turn(a)
+		r.under = append(r.under, a)
+		if !a.asks && r.rng.IntN(2) == 0 {
+			r.shaky.deliver() // nothing new: it is not agreed on
+		}
+		if r.rng.IntN(4) == 0 {
+			r.back += len(r.under)
+			if err := r.loseLead(); err != nil {
+				return err
+			}
+			for _, a := range r.under {
+				r.shaky.turn(a)
+			}
+		}
+		if a.asks || r.rng.IntN(3) == 0 {
+			if err := r.settle(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// copy has both copy some messages of another stream. Nothing else happens meanwhile: in
+// which order they would be stored is not said.
+func (r *rivals) copy() error {
+	if err := r.settle(); err != nil {
+		return err
+	}
+	n := 1 + r.rng.Uint64N(4)
+	r.told = append(r.told, fmt.Sprint("copies ", n))
+	both := []*bench{r.steady, r.shaky}
+	for _, b := range both {
+		b.from.messages += n
+	}
+	for range 100 {
+		for _, b := range both {
+			b.feed()
+			b.turn(action{do: func(*bench) {}})
+		}
+		if r.rng.IntN(4) == 0 {
+			if err := r.loseLead(); err != nil {
+				return err
+			}
+		}
+		if r.rng.IntN(2) == 0 {
+			if err := r.agree(); err != nil {
+				return err
+			}
+		}
+		if !slices.ContainsFunc(both, func(b *bench) bool { return b.copied() < b.from.messages }) {
+			return r.settle()
+		}
+	}
+	return errors.New("the copy does not go on")
+}
+
+// loseLead takes the shaky stream's lead away, and gives it back.
+func (r *rivals) loseLead() error {
+	r.lost++
+	another := r.rng.IntN(2) == 0
+	r.told = append(r.told, fmt.Sprint("  loses its lead, to another copy ", another))
+	if err := r.shaky.loseLead(another); err != nil {
+		return err
+	}
+	if r.forget != nil {
+		r.forget(r.shaky.stream)
+	}
+	return nil
+}
+
+// settle has everything agreed on and delivered, and compares the two.
+func (r *rivals) settle() error {
+	asks := slices.ContainsFunc(r.under, func(a action) bool { return a.asks })
+	if !asks { // else nothing has changed, and the client asks again
+		if err := r.agree(); err != nil {
+			return err
+		}
+	}
+	r.steady.deliver()
+	r.shaky.deliver()
+	if r.rng.IntN(4) == 0 { // what was delivered is not known to the next leader
+		if err := r.loseLead(); err != nil {
+			return err
+		}
+		for _, a := range r.under {
+			if a.asks {
+				r.shaky.turn(a)
+			}
+		}
+		r.shaky.deliver()
+	}
+	err := r.agree()
+	r.under = nil
+	if err == nil && r.rng.IntN(3) == 0 {
+		err = r.pass(time.Duration(1+r.rng.IntN(5)) * time.Second)
+	}
+	if err != nil {
+		return err
+	}
+	return r.compare()
+}
+
+func (r *rivals) agree() error { return errors.Join(r.steady.agree(), r.shaky.agree()) }
+
+// pass lets time pass. Whatever has its time meanwhile has a turn of its own.
+func (r *rivals) pass(pause time.Duration) error {
+	r.told = append(r.told, fmt.Sprint("  waits ", pause))
+	for end := time.Now().Add(pause).UnixNano(); time.Now().UnixNano() < end; {
+		next := end
+		for _, b := range []*bench{r.steady, r.shaky} {
+			if at := b.stream.clock.Next(); at > 0 {
+				next = min(next, at)
+			}
+		}
+		<-time.After(time.Duration(next - time.Now().UnixNano()))
+		for _, b := range []*bench{r.steady, r.shaky} {
+			b.turn(action{do: func(*bench) {}})
+			err := b.agree()
+			b.deliver()
+			if err = errors.Join(err, b.agree()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// compare holds what clients of both have heard, and what both have stored, against each
+// other.
+func (r *rivals) compare() error {
+	a, b := r.steady, r.shaky
+	if len(b.early) > 0 {
+		return fmt.Errorf("deliveries were not agreed on: %q", b.early)
+	}
+	slices.Sort(a.heard)
+	slices.Sort(b.heard)
+	if !slices.Equal(a.heard, b.heard) {
+		return fmt.Errorf("clients heard\n%s\nwhere it led all the time, and now\n%s", strings.Join(a.heard, "\n"), strings.Join(b.heard, "\n"))
+	}
+	a.heard, b.heard, b.sure = nil, nil, 0
+	if len(a.stream.consumers) != len(b.stream.consumers) || a.stream.Config().Description != b.stream.Config().Description {
+		return fmt.Errorf("there are %d consumers, and now %d, of a stream that is %q, and now %q",
+			len(a.stream.consumers), len(b.stream.consumers), a.stream.Config().Description, b.stream.Config().Description)
+	}
+	for name := range a.stream.consumers { // how far one has looked for messages in vain is not stored
+		i, k := a.stream.Consumer(name).Info(), b.stream.Consumer(name).Info()
+		if i.NumPending != k.NumPending || i.NumAckPending != k.NumAckPending || i.NumRedelivered != k.NumRedelivered ||
+			i.Delivered.Consumer != k.Delivered.Consumer || k.NumWaiting != 0 {
+			return fmt.Errorf("consumer %s is %+v, and now %+v", name, i, k)
+		}
+	}
+	var x, y store.Record
+	for seq := uint64(1); ; seq = x.Seq + 1 {
+		_, err := a.stream.Messages.Next(nil, seq, &x)
+		_, other := b.stream.Messages.Next(nil, seq, &y)
+		if err != nil || other != nil {
+			if !errors.Is(err, store.ErrNotFound) || !errors.Is(other, store.ErrNotFound) {
+				return fmt.Errorf("message %d: %v, and now %v", seq, err, other)
+			}
+			break
+		}
+		if what := fmt.Sprintf("%d %d %v %s %q %q", x.Seq, x.Time, x.TTL, x.Subject, x.Header, x.Payload); what != fmt.Sprintf("%d %d %v %s %q %q", y.Seq, y.Time, y.TTL, y.Subject, y.Header, y.Payload) {
+			return fmt.Errorf("message %s, and now %d %d %v %s %q %q", what, y.Seq, y.Time, y.TTL, y.Subject, y.Header, y.Payload)
+		}
+	}
+	if i, k := a.stream.Messages.State(), b.stream.Messages.State(); i.LastSeq != k.LastSeq || i.Messages != k.Messages || i.Bytes != k.Bytes {
+		return fmt.Errorf("the stream is %+v, and now %+v", i, k)
+	}
+	return nil
+}
+
+// next returns what clients do next.
+func (r *rivals) next() action {
+	inbox := fmt.Sprint("_INBOX.", r.steps)
+	switch k := r.rng.IntN(20); {
+	case k < 8:
+		subj, header, payload := fmt.Sprint("s.", r.rng.IntN(4)), r.header(), fmt.Sprint("text ", r.steps)
+		return action{name: fmt.Sprintf("publish %s %q", subj, header), do: func(b *bench) { b.publish(subj, inbox, header, payload) }}
+	case k < 9:
+		return r.batch(inbox)
+	case k < 10:
+		return r.schedule(inbox)
+	case k < 11:
+		return r.remove()
+	case k < 12:
+		return r.change()
+	case k < 15:
+		name := []string{"EACH", "ALL"}[r.rng.IntN(2)]
+		return action{name: "pull " + name, asks: true, do: func(b *bench) {
+			b.publish(api.Prefix+api.PullPrefix+"S."+name, inbox, "", `{"batch":100,"no_wait":true}`)
+		}}
+	}
+	return r.acknowledge(inbox)
+}
+
+// header makes the header block of a message.
+func (r *rivals) header() string {
+	h := ""
+	if r.rng.IntN(2) == 0 {
+		h += fmt.Sprintf("Nats-Msg-Id: %d\r\n", r.rng.IntN(12))
+	}
+	switch r.rng.IntN(12) {
+	case 0:
+		h += fmt.Sprintf("Nats-TTL: %d.6s\r\n", 1+r.rng.IntN(9))
+	case 1:
+		h += "Nats-Rollup: sub\r\n"
+	case 2:
+		h += fmt.Sprintf("Nats-Expected-Last-Sequence: %d\r\n", r.steady.stream.last)
+	case 3:
+		h += fmt.Sprintf("Nats-Expected-Last-Msg-Id: %s\r\n", r.steady.stream.dedupe.Last)
+	}
+	if h == "" {
+		return ""
+	}
+	return api.HeaderVersion + "\r\n" + h + "\r\n"
+}
+
+// batch returns an atomic batch, which its client may forget to commit.
+func (r *rivals) batch(inbox string) action {
+	id, n, end := r.steps, 1+r.rng.IntN(4), r.rng.IntN(3) > 0
+	return action{name: fmt.Sprintf("batch of %d, committed %v", n, end), do: func(b *bench) {
+		for i := 1; i <= n; i++ {
+			h := fmt.Sprintf("%s\r\nNats-Batch-Id: %d\r\nNats-Batch-Sequence: %d\r\n", api.HeaderVersion, id, i)
+			if i == n && end {
+				h += "Nats-Batch-Commit: 1\r\n"
+			}
+			b.publish(fmt.Sprint("s.", i%3), inbox, h+"\r\n", fmt.Sprint("of batch ", id))
+		}
+	}}
+}
+
+// schedule returns the message that makes others. There is one, see newRivals.
+func (r *rivals) schedule(inbox string) action {
+	when := fmt.Sprintf("@every %ds", 1+r.rng.IntN(5))
+	if r.rng.IntN(2) == 0 {
+		when = "@at " + time.Now().Add(time.Duration(1+r.rng.IntN(9))*time.Second).UTC().Format(time.RFC3339Nano)
+	}
+	h := fmt.Sprintf("%s\r\nNats-Schedule: %s\r\nNats-Schedule-Target: s.%d\r\n\r\n", api.HeaderVersion, when, r.rng.IntN(3))
+	return action{name: "schedule " + when, do: func(b *bench) { b.publish("s.plan", inbox, h, "planned") }}
+}
+
+// change makes or deletes a consumer, or changes the configuration of the stream.
+func (r *rivals) change() action {
+	if r.rng.IntN(2) == 0 {
+		text := fmt.Sprint("changed in step ", r.steps)
+		return action{name: "configure: " + text, do: func(b *bench) {
+			b.call(func() {
+				c := *b.stream.Config()
+				c.Description = text
+				if err := b.stream.Reconfigure(&c); err != nil {
+					panic(err)
+				}
+			})
+		}}
+	}
+	if r.steady.stream.Consumer("MORE") != nil {
+		return action{name: "delete a consumer", do: func(b *bench) {
+			b.call(func() { b.stream.Delete(b.stream.Consumer("MORE")) })
+		}}
+	}
+	cfg := api.ConsumerConfig{Durable: "MORE", AckPolicy: api.AckExplicit, FilterSubject: "s.3", MaxDeliver: 2}
+	if r.steady.stream.Config().Retention == api.WorkQueueRetention {
+		return action{name: "nothing", do: func(*bench) {}}
+	}
+	if err := cfg.Prepare(&api.ConsumerEnv{Stream: r.steady.stream.Config()}, false); err != nil {
+		panic(err)
+	}
+	return action{name: "make a consumer", do: func(b *bench) {
+		b.call(func() {
+			own := cfg
+			if _, err := b.stream.AddConsumer("MORE", &own); err != nil {
+				panic(err)
+			}
+		})
+	}}
+}
+
+// remove returns a purge, or the deletion of one message.
+func (r *rivals) remove() action {
+	if r.rng.IntN(3) == 0 {
+		p := store.Purge{Filter: []string{"", "s.1", "s.2"}[r.rng.IntN(3)], Keep: r.rng.Uint64N(3)}
+		return action{name: fmt.Sprintf("purge %+v", p), do: func(b *bench) {
+			b.call(func() { _, _ = b.stream.purge(p) })
+		}}
+	}
+	seq, erase := r.steady.stream.last-min(r.rng.Uint64N(6), r.steady.stream.last), r.rng.IntN(2) == 0
+	return action{name: fmt.Sprintf("delete %d, erased %v", seq, erase), do: func(b *bench) {
+		b.call(func() { _ = b.stream.DeleteMsg(seq, erase) })
+	}}
+}
+
+// acknowledge answers a message that was delivered.
+func (r *rivals) acknowledge(inbox string) action {
+	list := r.steady.delivered()
+	if len(list) == 0 {
+		return action{name: "nothing", do: func(*bench) {}}
+	}
+	which := list[len(list)-1-r.rng.IntN(min(len(list), 12))]
+	what := []string{"", "+ACK", "+ACK", `-NAK {"delay":2400000000}`, "+TERM"}[r.rng.IntN(5)]
+	if r.rng.IntN(2) == 0 {
+		inbox = ""
+	}
+	return action{name: fmt.Sprintf("acknowledge %s: %q", which, what), do: func(b *bench) { b.publish(b.acks[which], inbox, "", what) }}
+}

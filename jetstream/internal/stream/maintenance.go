@@ -1,0 +1,101 @@
+package stream
+
+import (
+	"errors"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// chores is the state of a stream's upkeep. It is owned by the caller of Upkeep, except for pace and erased.
+type chores struct {
+	pace     Pace
+	scrub    Scrub
+	reported int       // lost messages already reported
+	seen     time.Time // when more were found, which other copies may still heal
+	erased   erased
+}
+
+// Upkeep does the stream's background work for a tick, if any is due. It reads about scrubBytes at
+// most to look for damage, and returns how many it has read.
+func (s *Stream) Upkeep(tick, scrubBytes int) (read int) {
+	c := &s.chores
+	if !c.pace.IsDue(tick) {
+		return 0
+	}
+	s.Maintain()
+	s.sweepIfDue()
+	if s.Dir != "" && s.failed.Load() == nil {
+		var err error
+		if read, err = c.scrub.Continue(s.Messages, scrubBytes); read > 0 {
+			c.pace.NoteActive()
+		}
+		s.noteUpkeep(err)
+	}
+	s.reportLost()
+	return read
+}
+
+// healPatience is how long other copies have to replace what is damaged in one.
+const healPatience = 10 * time.Second
+
+// reportLost logs the messages that were found to be damaged since the last call.
+func (s *Stream) reportLost() {
+	lost, c := s.Messages.State().Lost, &s.chores
+	if s.Copied && lost.Count > 0 {
+		c.pace.NoteActive() // the store counts ticks until it tries to heal them again
+	}
+	if int(lost.Count) <= c.reported {
+		c.reported, c.seen = int(lost.Count), time.Time{}
+		return
+	}
+	if c.seen.IsZero() {
+		c.seen = time.Now()
+	}
+	if s.Copied && time.Since(c.seen) < healPatience {
+		return
+	}
+	c.reported = int(lost.Count)
+	s.Env.Log.Errorf("JetStream stream '%s > %s' has lost %d messages to damage on disk: %v", s.Env.Account.Name(), s.Name, lost.Count, lost.Seqs)
+	s.inbox.push(item{kind: itemCall, call: func() {
+		s.Advise(events.AdvisoryPrefix+"STREAM.MESSAGES_LOST."+s.Name, "advisory.v1.stream_messages_lost", func(ev events.Advisory) any {
+			return &events.QuorumLostAdvisory{Advisory: ev, Stream: s.Name, Lost: &api.Lost{Msgs: lost.Seqs, Bytes: lost.Bytes}}
+		})
+	}})
+}
+
+// maintainBytes is how much one stream may compact per upkeep tick.
+const maintainBytes = 4 << 20
+
+// Sync syncs what has been acknowledged.
+func (s *Stream) Sync() { s.noteUpkeep(s.Messages.Sync()) }
+
+// Maintain frees memory and runs the store's deferred work.
+func (s *Stream) Maintain() {
+	s.shrink()
+	more, err := s.Messages.Maintain(maintainBytes)
+	if s.noteUpkeep(err); more {
+		s.chores.pace.NoteActive()
+	}
+	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery { // copies have Mark
+		s.inbox.push(item{kind: itemCall, call: s.saveDedupeLater})
+	}
+}
+
+// noteUpkeep makes the stream read only after an error in background work. A full disk and a lack
+// of file descriptors do not count, since both may pass. [J-70]
+func (s *Stream) noteUpkeep(err error) {
+	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.Short(err) && !s.stopping.Load() {
+		s.fail(err)
+	}
+}
+
+// logFailure logs an error that has no caller to return to.
+func (s *Stream) logFailure(err error) {
+	if err != nil {
+		s.Env.Log.Debugf("JetStream stream '%s > %s': %v", s.Env.Account.Name(), s.Name, err)
+	}
+}

@@ -1,0 +1,23 @@
+package stream
+
+import (
+	"slices"
+	"testing"
+)
+
+// A stream gets upkeep on each tick for a while after it was active, and on every fifth from then on.
+func TestPace(t *testing.T) {
+	var p Pace
+	var due []int
+	for tick := 1; tick <= 30; tick++ {
+		if tick == 17 {
+			p.NoteActive()
+		}
+		if p.IsDue(tick) {
+			due = append(due, tick)
+		}
+	}
+	if want := []int{1, 2, 3, 4, 5, 10, 15, 17, 18, 19, 20, 25, 30}; !slices.Equal(due, want) {
+		t.Errorf("upkeep is due on %v, want %v", due, want)
+	}
+}

@@ -1,0 +1,54 @@
+package stream
+
+import (
+	"fmt"
+
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// writeNotes writes agreed notes to disk. A copy that stops halfway writes them again on restart.
+func (s *Stream) writeNotes(notes []Note) error {
+	for i := range notes {
+		n := &notes[i]
+		var err error
+		switch n.Kind {
+		case Consumer:
+			err = n.Consumer.Write(s.Env.FS, s.Dir)
+		case Config:
+			err, s.agreedConfig = s.Save(n.Config), n.Config
+		case ID:
+		}
+		if err != nil {
+			return fmt.Errorf("stream %s: %w", s.Name, err)
+		}
+	}
+	return nil
+}
+
+// SaveConsumer implements consumer.Stream.
+func (s *Stream) SaveConsumer(n layout.ConsumerNote) error {
+	if !s.isShared() {
+		return n.Write(s.Env.FS, s.Dir)
+	}
+	s.must = true
+	s.notes = append(s.notes, Note{Kind: Consumer, Consumer: n})
+	return nil
+}
+
+// SyncReusedName implements consumer.Stream. With copies, metadata and state are in one entry of the log.
+func (s *Stream) SyncReusedName(name string, found bool) (err error) {
+	if s.isShared() || !found && !s.deleted.MayHave(name) {
+		return nil
+	}
+	s.must = true
+	s.AfterTurn(func(failed error) { err = failed })
+	if s.commitTurn(); err != nil {
+		return err
+	}
+	err = s.Messages.Sync()
+	if s.noteUpkeep(err); err == nil {
+		s.deleted = consumer.Names{}
+	}
+	return err
+}

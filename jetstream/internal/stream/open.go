@@ -1,0 +1,176 @@
+package stream
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/memory"
+)
+
+// New makes a stream that has no store yet. dir is its folder, "" for a stream in
+// memory.
+func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream {
+	s := &Stream{
+		Env: env, Name: cfg.Name, quoted: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
+		inbox: newInbox(env.MaxBufferedMsgs, env.MaxBufferedBytes), quit: make(chan struct{}), done: make(chan struct{}),
+		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
+	}
+	s.config.Store(cfg)
+	return s
+}
+
+// Save writes the configuration to disk, unless the stream is in memory.
+func (s *Stream) Save(cfg *api.StreamConfig) error {
+	if s.Dir == "" {
+		return nil
+	}
+	return layout.WriteStream(s.Env.FS, s.Dir, layout.StreamMeta{Name: s.Name, Created: s.Created, Config: cfg}, s.Group)
+}
+
+// Open opens the store and recovers the stream's state from it.
+func (s *Stream) Open(cfg *api.StreamConfig) error {
+	st, err := s.open(cfg)
+	if err != nil {
+		return err
+	}
+	s.Messages = st
+	s.consumerEnv = consumer.Env{
+		Stream: s.Name, Created: s.Created, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, FS: s.Env.FS, Dir: s.Dir,
+		Interest: s.Env.Interest, Traced: s.Env.Lifecycle, Domain: s.Env.Domain, FullAddresses: s.Env.FullAddresses, MaxPayload: s.Env.MaxPayload,
+		MaxAckPending: func() int { return s.Env.Host.MaxAckPending(s.Config()) }, Copied: s.Copied,
+	}
+	s.originEnv = source.Env{Stream: s.Name, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, Domain: s.Env.Domain, Readers: s.Env.Readers, InMemory: s.Dir == ""}
+	s.log = Local{Messages: st}
+	if err := s.configure(cfg); err != nil {
+		return errors.Join(err, st.Close())
+	}
+	s.agreedConfig = cfg
+	s.lead()
+	if err := s.recoverDedupe(s.clock.Read()); err != nil {
+		return errors.Join(err, st.Close())
+	}
+	s.countUsage()
+	return nil
+}
+
+// open opens the store.
+func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
+	if s.Dir == "" {
+		return memory.Open(layout.LimitsOf(cfg), cfg.FirstSeq), nil
+	}
+	o := s.Env
+	opt := file.Options{
+		FS: o.FS, Dir: path.Join(s.Dir, layout.MsgsDir), Limits: layout.LimitsOf(cfg), FirstSeq: cfg.FirstSeq, Sync: o.syncLevel(cfg), Mirror: cfg.Mirror != nil,
+		DiskFull: s.isDiskFull, MemorySizes: cfg.Storage == api.MemoryStorage,
+		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
+	}
+	if s.Copied { // the log of the group has what is not synced here
+		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.Identity
+		opt.Drain = func() func() { return s.drain.Await(s.inbox.signal, s.done) }
+	}
+	st, err := file.Open(opt)
+	if err != nil {
+		return nil, err
+	}
+	s.logRecovery(st.Recovery())
+	return st, nil
+}
+
+// configure installs cfg and compiles its subject transforms.
+func (s *Stream) configure(cfg *api.StreamConfig) error {
+	s.transform, s.republish = nil, nil
+	if t := cfg.SubjectTransform; t != nil {
+		tr, err := api.NewTransform(*t)
+		if err != nil {
+			return err
+		}
+		s.transform = tr
+	}
+	if r := cfg.RePublish; r != nil {
+		rp, err := NewRepublishRule(r)
+		if err != nil {
+			return err
+		}
+		s.republish = rp
+	}
+	if used := s.used.Load(); cfg.Replicas != s.Config().Replicas { // another tier counts it
+		s.Env.Host.AddUsage(s.Config(), -used)
+		s.Env.Host.AddUsage(cfg, used)
+	}
+	if f, ok := s.Messages.(*file.Store); ok {
+		f.SetCompress(cfg.Compression == api.S2Compression)
+	}
+	s.dedupe.Window = cfg.Duplicates
+	s.config.Store(cfg)
+	return nil
+}
+
+// Start starts the goroutine.
+func (s *Stream) Start() { s.Env.Broker.Go("stream", s.loop) }
+
+// Serve subscribes to the stream's subjects and to direct gets. It reuses the subscriptions in
+// before, so that no message on an unchanged subject is missed or stored twice.
+func (s *Stream) Serve(before ...*core.Subscription) error {
+	s.subsMu.Lock()
+	defer s.subsMu.Unlock()
+	for _, subj := range s.Config().Subjects {
+		i := slices.IndexFunc(before, func(sub *core.Subscription) bool { return sub.Subject() == subj })
+		if i >= 0 {
+			s.subs = append(s.subs, before[i])
+			continue
+		}
+		sub, err := s.Subscribe(subj)
+		if err != nil {
+			return err
+		}
+		s.subs = append(s.subs, sub)
+	}
+	if !s.Config().AllowDirect {
+		return nil
+	}
+	subs, err := s.Env.Host.AnswerDirect(s, s.Name)
+	s.subs = append(s.subs, subs...)
+	return err
+}
+
+// Subscribe has the messages of a subject put into the inbox.
+func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
+	return s.Env.Account.HandleImporting(subj, "", s.ingest)
+}
+
+// StopServing ends the subscriptions.
+func (s *Stream) StopServing() {
+	s.stopping.Store(true)
+	s.unsubscribe()
+}
+
+func (s *Stream) unsubscribe() {
+	for _, sub := range s.TakeSubscriptions() {
+		s.Env.Account.Unhandle(sub)
+	}
+}
+
+// TakeSubscriptions leaves the stream's subscriptions to the caller, who has to end them.
+func (s *Stream) TakeSubscriptions() (subs []*core.Subscription) {
+	s.subsMu.Lock()
+	defer s.subsMu.Unlock()
+	subs, s.subs = s.subs, nil
+	return subs
+}
+
+// Stop stops the goroutine after it has drained the inbox.
+func (s *Stream) Stop() {
+	s.inbox.close()
+	close(s.quit)
+	<-s.done
+}

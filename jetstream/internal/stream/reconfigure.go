@@ -1,0 +1,113 @@
+package stream
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// Reconfigure applies a new configuration. Call it on the stream's goroutine.
+func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
+	old := s.Config()
+	if err := s.findViolation(next.ConsumerLimits); err != nil {
+		return err
+	}
+	if err := s.configure(next); err != nil {
+		return api.ErrStreamUpdate.With(err)
+	}
+	if s.isShared() {
+		s.notes = append(s.notes, Note{Kind: Config, Config: next})
+	}
+	for _, c := range s.consumers {
+		s.logFailure(c.FitReplicas(next))
+	}
+	before := s.Messages.State()
+	if err := s.change().SetLimits(layout.LimitsOf(next)); err != nil {
+		return api.ErrStreamUpdate.With(err)
+	}
+	s.messagesRemoved(before)
+	s.notifyLimits()
+	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
+		s.releaseDone()
+	}
+	s.expire()
+	s.reconfigureBatches(next)
+	return nil
+}
+
+// Resubscribe updates the subscriptions to match the configuration.
+func (s *Stream) Resubscribe() error {
+	old := s.TakeSubscriptions()
+	if err := s.Serve(old...); err != nil {
+		return err
+	}
+	for _, sub := range old {
+		if !slices.Contains(s.subs, sub) {
+			s.Env.Account.Unhandle(sub)
+		}
+	}
+	return nil
+}
+
+// findViolation returns an error naming the consumers that would exceed new limits. Consumers
+// without a limit of their own do not count, since they could also be created under the new limits.
+func (s *Stream) findViolation(l api.StreamConsumerLimits) *api.Error {
+	var names []string
+	for _, c := range s.VisibleConsumers() {
+		acks := l.MaxAckPending > 0 && c.Config().AckPolicy != api.AckNone && c.Config().MaxAckPending > l.MaxAckPending
+		if acks || l.InactiveThreshold > 0 && c.Config().InactiveThreshold > l.InactiveThreshold {
+			names = append(names, c.Name())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return api.ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", "))
+}
+
+// DeleteMsg removes one message.
+func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
+	if seq > s.Messages.State().LastSeq {
+		return api.ErrStreamMsgDeleteFailed.With("stream store EOF")
+	}
+	s.TraceSeq(events.Delete, seq, "", 0)
+	before := s.Messages.State()
+	found, err := s.change().Remove(seq, erase)
+	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
+		return api.ErrStreamMsgDeleteFailed.With(err)
+	}
+	if !found {
+		return api.ErrSequenceNotFound.With(seq)
+	}
+	if erase && s.Copied {
+		s.noteOwnErasure()
+	}
+	s.messagesRemoved(before)
+	s.notifyRemoved(seq)
+	return nil
+}
+
+// Purge removes the messages that users ask for, and returns their number.
+func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
+	var failed error
+	if err = s.Call(func() { purged, failed = s.purge(p) }); err == nil {
+		err = failed
+	}
+	return purged, err
+}
+
+// purge is Purge on the stream's goroutine.
+func (s *Stream) purge(p store.Purge) (purged uint64, err error) {
+	purged, err = s.change().Purge(p)
+	if p.Filter == "" && p.Seq > s.last+1 && s.Config().Mirror == nil { // the stream goes on from there, as on the reference
+		s.skipTo(p.Seq)
+		s.last = p.Seq - 1
+	}
+	s.notifyPurged(&p)
+	return purged, err
+}

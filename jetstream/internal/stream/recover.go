@@ -1,0 +1,104 @@
+package stream
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// Resume restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
+func (s *Stream) Resume() {
+	if s.orphaned && s.Config().Retention == api.InterestRetention {
+		s.releaseDone()
+	}
+	s.expire()
+	s.recoverSchedules()
+	for _, c := range s.consumers {
+		s.Wake(c)
+	}
+}
+
+// damageLogged is how many damaged regions of a stream are logged one by one.
+const damageLogged = 20
+
+// logRecovery logs what was found when the store was opened. [J-66]
+func (s *Stream) logRecovery(r file.Recovery) {
+	log, name := s.Env.Log, fmt.Sprintf("JetStream stream '%s > %s'", s.Env.Account.Name(), s.Name)
+	for i, d := range r.Damage {
+		if i == damageLogged {
+			log.Errorf("%s: %d more regions are damaged", name, len(r.Damage)-i)
+			break
+		}
+		log.Errorf("%s: %v", name, d)
+	}
+	if t := r.Torn; t != nil {
+		log.Noticef("%s: a write was not finished, its %d bytes at offset %d of %s are left out", name, t.Bytes, t.Offset, t.File)
+	}
+	if r.Skipped > 0 {
+		log.Warnf("%s: %d sequences are left out, because messages that were acknowledged may have had them", name, r.Skipped)
+	}
+}
+
+// RecoverConsumers opens the consumers that are on disk.
+func (s *Stream) RecoverConsumers() error {
+	if s.Dir == "" {
+		return nil
+	}
+	fs, dir := s.Env.FS, path.Join(s.Dir, layout.ConsumersDir)
+	names, err := metafile.List(fs, dir)
+	if err != nil {
+		return err
+	}
+	s.clock.Advance()
+	for _, n := range names {
+		if err := s.recoverConsumer(dir, n); vfs.Short(err) && s.isShared() {
+			return err // another copy leads, and serves the consumer
+		} else if err != nil {
+			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)
+			s.offline[n] = err.Error()
+		}
+	}
+	s.unopened.Store(new(slices.Sorted(maps.Keys(s.offline))))
+	dir = path.Join(s.Dir, layout.PassingDir)
+	if names, err = metafile.List(fs, dir); err != nil {
+		return err
+	}
+	for _, n := range names {
+		if err := s.recoverConsumer(dir, n); vfs.Short(err) {
+			return err
+		} else if err != nil { // lost in a power cut, or it was in memory
+			// What only a consumer in memory wanted may go. A file that cannot be read is
+			// no reason to remove messages.
+			s.orphaned = s.orphaned || errors.Is(err, layout.ErrInMemory)
+			s.Env.Log.Debugf("JetStream consumer '%s > %s > %s' is gone: %v", s.Env.Account.Name(), s.Name, n, err)
+			if err := metafile.Remove(fs, dir, n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Stream) recoverConsumer(dir, fileName string) error {
+	meta, err := layout.ReadConsumer(s.Env.FS, dir, fileName)
+	if err != nil {
+		return err
+	}
+	if s.consumers[meta.Name] != nil {
+		return errors.New("it is in both folders, because an update was not finished")
+	}
+	c, err := consumer.Open(s, &s.consumerEnv, meta)
+	if err != nil {
+		return err
+	}
+	return s.register(c)
+}

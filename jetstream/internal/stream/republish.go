@@ -1,0 +1,58 @@
+// Package republish turns a stored message into one for subscribers: with headers that say where
+// it is stored, and under the subject that its stream republishes it on.
+package stream
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// Rule is a stream's compiled republish setting. [J-91]
+type Rule struct {
+	to          *subject.Transform
+	headersOnly bool
+}
+
+// NewRepublishRule compiles a republish setting.
+func NewRepublishRule(r *api.RePublish) (*Rule, error) {
+	t, err := api.NewTransform(api.SubjectTransform{Source: r.Source, Destination: r.Destination})
+	if err != nil {
+		return nil, err
+	}
+	return &Rule{to: t, headersOnly: r.HeadersOnly}, nil
+}
+
+// Apply returns the message to publish for one that a stream has stored; subj is nil if there is
+// none. before is the previous sequence on its subject.
+func (r *Rule) Apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
+	to, ok := r.to.Apply(string(m.Subject))
+	if !ok || !subject.ValidLiteral(to) {
+		return nil, nil, nil
+	}
+	header = AppendStoredHeader(nil, stream, m)
+	header = fmt.Appendf(header[:len(header)-2], "Nats-Last-Sequence: %d\r\n", before)
+	payload = m.Payload
+	if r.headersOnly {
+		header = fmt.Appendf(header, "Nats-Msg-Size: %d\r\n", len(payload))
+		payload = nil
+	}
+	return []byte(to), append(header, "\r\n"...), payload
+}
+
+// AppendStoredHeader appends a message's headers, followed by its stream, subject, sequence and
+// timestamp. [J-18]
+func AppendStoredHeader(b []byte, stream string, m *store.Record) []byte {
+	if h := events.StripHeader(m.Header); len(h) > 2 {
+		b = append(b, h[:len(h)-2]...)
+	} else {
+		b = append(b, api.HeaderVersion+"\r\n"...)
+	}
+	return fmt.Appendf(b, "Nats-Stream: %s\r\nNats-Subject: %s\r\nNats-Sequence: %d\r\nNats-Time-Stamp: %s\r\n\r\n",
+		stream, m.Subject, m.Seq, clock.UnixTime(m.Time).Format(time.RFC3339Nano))
+}

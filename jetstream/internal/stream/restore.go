@@ -1,0 +1,142 @@
+package stream
+
+import (
+	"fmt"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// A stream is restored before its goroutine starts, while no other code can reach it. Its limits
+// are lifted during the restore.
+
+// uncommittedBytes is how much is restored between two commits.
+const uncommittedBytes = 16 << 20
+
+// BeginRestore lifts the limits of a stream that is to be restored.
+func (s *Stream) BeginRestore() error {
+	s.clock.Advance()
+	return s.change().SetLimits(store.Limits{})
+}
+
+// addedHeaderBytes allows for the headers that a server adds to a message after it has checked its
+// size, such as that of a source.
+const addedHeaderBytes = 4 << 10
+
+// CheckRestored returns an error if a message of a backup is too large to have been published.
+func (s *Stream) CheckRestored(rec *store.Record) error {
+	p, c := publication{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
+	if why := s.checkRecordSize(&p, c.Replicas > 1); why != nil {
+		return why.err
+	}
+	p.header = p.header[min(len(p.header), addedHeaderBytes):]
+	size, limit := int64(len(p.header)+len(p.payload)), s.Env.MaxPayload
+	if account := s.Env.Account.Limits().PayloadBytes; account > 0 && (limit <= 0 || account < limit) {
+		limit = account
+	}
+	if limit > 0 && size > limit {
+		return fmt.Errorf("%w: raise max_payload, which is %d", api.ErrStreamMessageExceedsMaximum, limit)
+	}
+	switch why := checkSize(&p, c); {
+	case why == nil:
+		return nil
+	case tooLarge(&p, c):
+		return fmt.Errorf("%w: raise max_msg_size in the configuration that is restored", why.err)
+	default:
+		return why.err
+	}
+}
+
+// StoreRestored stores a message under its own sequence, and counts it against the limits.
+func (s *Stream) StoreRestored(rec store.Record) error {
+	if err := s.jumpTo(rec.Seq); err != nil {
+		return err
+	}
+	recs := []store.Record{rec}
+	_, err := s.change().Append(recs, false)
+	if err == nil {
+		err = recs[0].Err
+	}
+	if err != nil {
+		return fmt.Errorf("message %d: %w", rec.Seq, err)
+	}
+	s.countUsage()
+	if s.restored += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload)); s.restored < uncommittedBytes {
+		return nil
+	}
+	s.restored = 0
+	if err := s.commitChanges(); err != nil {
+		return err
+	}
+	// No upkeep runs yet, and what the backup has deleted again must not fill the disk.
+	for more := true; more && err == nil; {
+		more, err = s.Messages.Maintain(0)
+	}
+	return err
+}
+
+// jumpTo begins a new segment at a sequence that is far ahead. A backup may state any sequences,
+// and those within one segment take memory.
+func (s *Stream) jumpTo(next uint64) error {
+	f, ok := s.Messages.(*file.Store)
+	if !ok || next <= f.State().LastSeq+file.MaxGap {
+		return nil
+	}
+	if err := s.change().Skip(next); err != nil {
+		return err
+	}
+	if err := s.commitChanges(); err != nil {
+		return err
+	}
+	return f.EndSegment()
+}
+
+// RemoveRestored removes a restored message that the backup marks as deleted.
+func (s *Stream) RemoveRestored(seq uint64) error {
+	_, err := s.change().Remove(seq, false)
+	s.countUsage()
+	return err
+}
+
+// EndRestored advances the stream to its original last sequence and reinstates its limits.
+func (s *Stream) EndRestored(last uint64) error {
+	if err := s.jumpTo(last + 1); err != nil {
+		return err
+	}
+	if last > s.Messages.State().LastSeq {
+		if err := s.change().Skip(last + 1); err != nil {
+			return err
+		}
+	}
+	if err := s.change().SetLimits(layout.LimitsOf(s.Config())); err != nil {
+		return err
+	}
+	s.last = s.Messages.State().LastSeq
+	s.lastAgreed = s.last
+	return nil
+}
+
+// RestoreConsumer adds a consumer with a saved state.
+func (s *Stream) RestoreConsumer(meta *layout.ConsumerMeta, st store.ConsumerState) error {
+	st.Clamp(max(s.last, meta.Start-min(meta.Start, 1)))
+	c, err := consumer.Restore(s, &s.consumerEnv, meta, st)
+	if err != nil {
+		return err
+	}
+	return s.register(c)
+}
+
+// CommitRestored makes durable what was restored.
+func (s *Stream) CommitRestored() error {
+	if err := s.commitChanges(); err != nil {
+		return err
+	}
+	s.countUsage()
+	return s.recoverDedupe(s.clock.Now())
+}
+
+// RestoreIDs takes over the message ids of a stream that has stopped.
+func (s *Stream) RestoreIDs(from *Stream) { s.dedupe.RememberAll(from.dedupe.Rows()) }

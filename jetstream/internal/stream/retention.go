@@ -1,0 +1,157 @@
+package stream
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// nobodyWants reports whether a message of an interest stream need not be stored.
+// [J-27] [T-42]
+func (s *Stream) nobodyWants(subj []byte) bool {
+	return s.Config().Retention == api.InterestRetention && len(s.offline) == 0 && !s.byFilter.HasInterest(subj)
+}
+
+// keepsEverything reports whether an interest stream must keep all messages because a consumer is
+// offline and its interest is unknown. [J-68]
+func (s *Stream) keepsEverything() bool {
+	return len(s.offline) > 0 && s.Config().Retention == api.InterestRetention
+}
+
+// sharesMessages reports whether several consumers may need the same message: on an interest
+// stream, or on a work queue that is also mirrored or sourced. [J-27]
+func (s *Stream) sharesMessages() bool {
+	return s.Config().Retention == api.InterestRetention || s.isCopied()
+}
+
+// Release implements consumer.Stream: it removes a message that a consumer is done with, unless
+// another one needs it. [jetstream-api.md 8.7]
+func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
+	if s.keepsEverything() {
+		return
+	}
+	needs := func(c *consumer.Consumer) bool {
+		if c == by || !c.MayNeed(seq) {
+			return false
+		}
+		if subj == nil && s.Messages.Load(seq, &s.scratch) == nil {
+			subj = s.scratch.Subject
+		}
+		return subj == nil || c.Wants(subj) // in doubt it stays
+	}
+	if !s.sharesMessages() || !s.anyConsumer(needs) {
+		s.remove(seq)
+	}
+}
+
+// dropEarly removes appended messages of an interest stream that precede every consumer's start
+// sequence: they would never be acknowledged.
+func (s *Stream) dropEarly(recs []store.Record) {
+	if s.Config().Retention != api.InterestRetention || s.keepsEverything() {
+		return
+	}
+	for i := range recs {
+		if r := &recs[i]; r.Err == nil && !s.isNeeded(r.Seq, r.Subject) {
+			s.remove(r.Seq)
+		}
+	}
+}
+
+// isNeeded reports whether any consumer needs a message.
+func (s *Stream) isNeeded(seq uint64, subj []byte) bool {
+	return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Needs(seq, subj) })
+}
+
+func (s *Stream) anyConsumer(is func(c *consumer.Consumer) bool) bool {
+	for _, c := range s.consumers {
+		if is(c) {
+			return true
+		}
+	}
+	return false
+}
+
+// ReleaseAll removes the messages matching filters that are no longer needed, after a consumer was
+// deleted or changed its filters. A work queue removes only those that a worker has already
+// processed.
+func (s *Stream) ReleaseAll(filters []string) {
+	if s.Config().Retention == api.LimitsRetention || s.ending {
+		return
+	}
+	queue := s.Config().Retention == api.WorkQueueRetention
+	s.dropUseless(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
+		return !s.isNeeded(seq, subj) && (!queue || s.isProcessed(seq, subj))
+	})
+}
+
+// releaseDone removes the messages that all interested consumers are done with. It runs when a
+// limits stream becomes an interest stream, and when in-memory consumers were lost in a restart.
+// Messages that no consumer matches stay, for consumers created later. [J-12] [J-27]
+func (s *Stream) releaseDone() {
+	s.dropUseless(nil, func(seq uint64, subj []byte) bool {
+		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Wants(subj) }) && !s.isNeeded(seq, subj)
+	})
+}
+
+// dropUseless removes the messages matching f (nil for all) for which useless returns true.
+func (s *Stream) dropUseless(f *store.Filter, useless func(seq uint64, subj []byte) bool) {
+	before := s.Messages.State()
+	if s.keepsEverything() || before.Messages == 0 {
+		return
+	}
+	var rec store.Record
+	for seq := before.FirstSeq; seq <= before.LastSeq; seq++ {
+		at, err := s.Messages.Next(f, seq, &rec)
+		if err != nil && at == 0 { // no more messages, or a read error
+			break
+		}
+		if seq = at; err == nil && useless(seq, rec.Subject) {
+			s.remove(seq)
+		}
+	}
+	s.messagesRemoved(before)
+}
+
+// ReleaseCopied releases the messages in [from, to), which a mirror or source has stored but not
+// acknowledged.
+func (s *Stream) ReleaseCopied(c *consumer.Consumer, from, to uint64) {
+	var rec store.Record
+	filter := store.NewFilter(c.Config().Filters()...)
+	before := s.Messages.State()
+	for from < to {
+		seq, err := s.Messages.Next(filter, from, &rec)
+		if seq == 0 || seq >= to {
+			break
+		}
+		if from = seq + 1; err == nil {
+			s.Release(c, seq, rec.Subject)
+		}
+	}
+	s.messagesRemoved(before)
+}
+
+// releaseCopied is ReleaseAll for a deleted sourcing consumer. A work queue without workers also
+// removes the messages that another sourcing consumer is done with, as it would have with that one
+// alone.
+func (s *Stream) releaseCopied(filters []string) {
+	list := s.SortedConsumers()
+	if s.Config().Retention != api.WorkQueueRetention || s.ending || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
+		s.ReleaseAll(filters)
+		return
+	}
+	s.dropUseless(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
+		return !s.isNeeded(seq, subj) && slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return c.IsDone(seq, subj) })
+	})
+}
+
+// isCopied reports whether the stream has sourcing consumers.
+func (s *Stream) isCopied() bool { return s.feeds > 0 }
+
+// isProcessed reports whether a worker is done with a message of a work queue.
+func (s *Stream) isProcessed(seq uint64, subj []byte) bool {
+	return slices.ContainsFunc(s.VisibleConsumers(), func(c *consumer.Consumer) bool {
+		return !c.Config().Sourcing && c.IsDone(seq, subj)
+	})
+}

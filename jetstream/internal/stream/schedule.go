@@ -1,0 +1,322 @@
+package stream
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// schedule is a stored message that publishes others at set times. [J-100] [jetstream-api.md 8.10]
+type schedule struct {
+	subject string
+	seq     uint64 // of the message
+	when    headers.Schedule
+	at      time.Time // the next time
+	timer   clock.Timer
+	memory  store.Consumer // keeps the next time of one that recurs; nil for others
+}
+
+// memoryPrefix, followed by a schedule's sequence, names the consumer state that holds its next
+// time.
+const memoryPrefix = "$schedule "
+
+// scheduleStep is the minimum delay before a schedule fires.
+const scheduleStep = 250 * time.Millisecond
+
+// checkSchedule checks a schedule, or the end of one.
+func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
+	h := &p.headers
+	if !c.AllowMsgSchedules {
+		return api.ErrMessageSchedulesDisabled
+	}
+	if h.Schedule == nil {
+		return s.checkScheduleEnd(p)
+	}
+	switch _, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone); {
+	case errors.Is(err, headers.ErrZone):
+		return api.ErrMessageSchedulesTimeZoneInvalid
+	case err != nil:
+		return api.ErrMessageSchedulesPatternInvalid
+	}
+	if h.ScheduleTTL != nil {
+		if _, ok := s.parseTTL(h.ScheduleTTL); !ok {
+			return api.ErrMessageSchedulesTTLInvalid
+		}
+	}
+	if h.ScheduleRollup != nil && !bytes.EqualFold(h.ScheduleRollup, rollupSub) {
+		return api.ErrMessageSchedulesRollupInvalid
+	}
+	if h.ScheduleTTL != nil && !c.AllowMsgTTL {
+		return api.ErrMessageTTLDisabled
+	}
+	if err := s.checkScheduleSubjects(string(p.subject), h); err != nil {
+		return err
+	}
+	if h.Rollup != nil && !bytes.EqualFold(h.Rollup, rollupSub) {
+		return api.ErrMessageSchedulesRollupInvalid
+	}
+	if h.Rollup == nil {
+		p.header = protocol.AppendWithHeader(nil, p.header, "Nats-Rollup", "sub")
+		p.headers.Rollup = rollupSub
+	}
+	return nil
+}
+
+// checkScheduleSubjects checks a schedule's target and source: first that each is valid, then that
+// the stream has it. [J-100]
+func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Error {
+	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
+	copies := h.ScheduleSource != nil
+	switch {
+	case !subject.ValidLiteral(target) || target == own || len(target) > s.Env.Broker.MaxSubject():
+		return api.ErrMessageSchedulesTargetInvalid
+	case copies && (!subject.ValidLiteral(source) || source == target || source == own || len(source) > s.Env.Broker.MaxSubject()):
+		return api.ErrMessageSchedulesSourceInvalid
+	case !s.hasSubject(target):
+		return api.ErrMessageSchedulesTargetInvalid
+	case copies && !s.hasSubject(source):
+		return api.ErrMessageSchedulesSourceInvalid
+	}
+	return nil
+}
+
+// hasSubject reports whether a literal subject is one of the stream's.
+func (s *Stream) hasSubject(subj string) bool {
+	return slices.ContainsFunc(s.Config().Subjects, func(own string) bool { return subject.Matches(subj, own) })
+}
+
+// checkScheduleEnd checks a message that removes a schedule.
+func (s *Stream) checkScheduleEnd(p *publication) *api.Error {
+	h := &p.headers
+	name := string(h.Scheduler)
+	if h.Scheduler == nil || string(h.ScheduleNext) != "purge" || name == string(p.subject) || !subject.ValidLiteral(name) {
+		return api.ErrMessageSchedulesSchedulerInvalid
+	}
+	s.appendAccepted()
+	if s.Messages.LastFor(name, 0, &s.scratch) == nil && protocol.HeaderValue(s.scratch.Header, "Nats-Schedule") == nil {
+		return api.ErrMessageSchedulesSchedulerInvalid
+	}
+	return nil
+}
+
+// noteSchedule notes a stored message that is a schedule, or ends one.
+func (s *Stream) noteSchedule(r *store.Record) {
+	subj := string(r.Subject)
+	s.forgetSchedule(subj)
+	if len(r.Header) == 0 {
+		return
+	}
+	var h headers.Publish
+	h.Parse(r.Header)
+	if h.Schedule != nil {
+		s.addSchedule(subj, r.Seq, clock.UnixTime(r.Time), &h)
+		return
+	}
+	if string(h.ScheduleNext) == "purge" && h.Scheduler != nil {
+		s.endSchedule(string(h.Scheduler))
+	}
+}
+
+// endSchedule removes a schedule after its last firing, or when a client cancels it.
+func (s *Stream) endSchedule(subj string) {
+	s.forgetSchedule(subj)
+	_, _ = s.change().Purge(store.Purge{Filter: subj}) // the commit reports any error
+	for _, c := range s.consumers {
+		c.Recount()
+	}
+}
+
+// forgetSchedule ends the schedule of a subject, if there is one.
+func (s *Stream) forgetSchedule(subj string) {
+	old := s.schedules[subj]
+	if old == nil {
+		return
+	}
+	s.clock.Stop(&old.timer)
+	delete(s.schedules, subj)
+	s.replanned = true
+	if old.memory != nil {
+		s.forgetState(old.memory.Name())
+	}
+}
+
+// addSchedule waits for a schedule's next time; one that has passed fires at
+// once.
+func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers.Publish) {
+	when, err := headers.ParseSchedule(string(h.Schedule), h.ScheduleZone)
+	if err != nil {
+		return // stored by a server that knows more patterns
+	}
+	if !subject.ValidLiteral(h.ScheduleTarget) || len(h.ScheduleTarget) > s.Env.Broker.MaxSubject() {
+		return // out of a backup, or stored before the stream allowed schedules
+	}
+	sc := &schedule{subject: subj, seq: seq, when: when}
+	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
+	if s.schedules == nil {
+		s.schedules = make(map[string]*schedule)
+	}
+	s.schedules[subj] = sc
+	s.replanned = true
+	at := when.Next(from)
+	if at.IsZero() {
+		at = from
+	}
+	if _, once := when.(headers.Once); !once && s.Dir != "" {
+		at = s.findNextTime(sc, at, h)
+	}
+	s.wakeSchedule(sc, at)
+}
+
+// findNextTime returns the next time of a recurring schedule: the stored one if any, otherwise at.
+// Schedules taken over from other servers have none stored. If at has passed, they take it from the
+// last message they produced, or else continue from now.
+func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
+	var err error
+	if sc.memory, err = s.Messages.Consumer(memoryPrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
+		s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
+		return at
+	}
+	if kept := sc.memory.State().Delivered.Consumer; kept != 0 {
+		return clock.UnixTime(int64(kept))
+	}
+	if s.clock.Until(at) < s.clock.Now() {
+		at = sc.when.Next(time.Unix(0, s.Env.Wall(time.Now())))
+		if s.Messages.LastFor(string(h.ScheduleTarget), 0, &s.scratch) == nil {
+			var made headers.Publish
+			made.Parse(s.scratch.Header)
+			if next, err := time.Parse(time.RFC3339Nano, string(made.ScheduleNext)); err == nil && string(made.Scheduler) == sc.subject {
+				at = next
+			}
+		}
+	}
+	s.storeNextTime(sc, at)
+	return at
+}
+
+// storeNextTime stores the next time of a schedule that recurs.
+func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
+	if sc.memory != nil {
+		s.Propose(sc.memory, consumer.Change{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
+			ConsumerSeq: uint64(at.UnixNano()), StreamSeq: sc.seq, Time: s.clock.Now(), Count: 1,
+		}})
+	}
+}
+
+// wakeSchedule arms a schedule's timer for a wall-clock time.
+func (s *Stream) wakeSchedule(sc *schedule, at time.Time) {
+	sc.at = at
+	s.clock.Set(&sc.timer, max(s.clock.Until(at), s.clock.Now()+int64(scheduleStep)))
+}
+
+// fireSchedule stores the message that a schedule produces.
+func (s *Stream) fireSchedule(sc *schedule) {
+	if s.schedules[sc.subject] != sc {
+		return
+	}
+	if _, every := sc.when.(headers.Every); !every && s.clock.Until(sc.at) > s.clock.Now()+int64(scheduleStep) {
+		s.wakeSchedule(sc, sc.at) // the time of day was set back
+		return
+	}
+	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryUnreadable(&sc.timer, err) {
+		return
+	} else if err != nil {
+		s.forgetSchedule(sc.subject)
+		return
+	}
+	var h headers.Publish
+	header, payload := bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
+	h.Parse(header)
+	now := time.Unix(0, s.Env.Wall(time.Now()))
+	next := time.Time{}
+	if _, once := sc.when.(headers.Once); !once {
+		next = sc.when.Next(now)
+	}
+	if h.ScheduleSource != nil {
+		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryUnreadable(&sc.timer, err) {
+			return
+		} else if err == nil {
+			header, payload = bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
+		}
+	}
+	p := publication{subject: bytes.Clone(h.ScheduleTarget), payload: payload}
+	p.header = headers.Scheduled(header, sc.subject, next, &h)
+	p.headers.Parse(p.header)
+	if ttl, ok := headers.ParseTTL(h.ScheduleTTL); ok && h.ScheduleTTL != nil {
+		p.ttl = ttl
+	}
+	if h.ScheduleRollup != nil {
+		p.rollup = store.RollupSubject
+	}
+	if next.IsZero() {
+		s.forgetSchedule(sc.subject)
+	} else {
+		s.storeNextTime(sc, next)
+		s.wakeSchedule(sc, next)
+	}
+	s.accept(&p)
+	s.appendAccepted()
+}
+
+// retryUnreadable sets a timer to a second from now if a read has failed for the moment, and reports
+// whether it has.
+func (s *Stream) retryUnreadable(retry *clock.Timer, err error) bool {
+	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
+	if unreadable {
+		s.clock.Set(retry, s.clock.Now()+int64(time.Second))
+	}
+	return unreadable
+}
+
+// rewindSchedules reloads the schedules from the store after a commit was rolled back.
+func (s *Stream) rewindSchedules() {
+	if !s.replanned {
+		return
+	}
+	for _, sc := range s.schedules {
+		s.clock.Stop(&sc.timer)
+	}
+	s.schedules = nil
+	s.recoverSchedules()
+}
+
+// recoverSchedules loads the stored schedules. One that missed several times fires once.
+func (s *Stream) recoverSchedules() {
+	if !s.Config().AllowMsgSchedules {
+		return
+	}
+	var last []uint64
+	for sub := range s.Messages.Subjects(nil) {
+		last = append(last, sub.Last)
+	}
+	kept := s.Messages.Consumers()
+	for _, seq := range last {
+		if err := s.Messages.Load(seq, &s.scratch); s.retryUnreadable(&s.replan, err) {
+			return // which next times are left over is not known yet
+		} else if err != nil || len(s.scratch.Header) == 0 {
+			continue
+		}
+		var h headers.Publish
+		h.Parse(s.scratch.Header)
+		if h.Schedule != nil {
+			s.addSchedule(string(s.scratch.Subject), seq, clock.UnixTime(s.scratch.Time), &h)
+		}
+	}
+	for _, name := range kept { // of schedules that were removed as messages are
+		belongs := func(sc *schedule) bool { return sc.memory != nil && sc.memory.Name() == name }
+		if strings.HasPrefix(name, memoryPrefix) && !slices.ContainsFunc(slices.Collect(maps.Values(s.schedules)), belongs) {
+			s.forgetState(name)
+		}
+	}
+}

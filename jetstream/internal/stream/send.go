@@ -1,0 +1,78 @@
+package stream
+
+import (
+	"bytes"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+)
+
+// A replicated stream holds back outgoing messages until the changes they depend on are agreed on,
+// because a new leader might not have those changes. An unreplicated stream sends at once, and
+// replies after the commit.
+
+// isShared reports whether turns are agreed on with other copies.
+func (s *Stream) isShared() bool {
+	_, alone := s.log.(Local)
+	return !alone
+}
+
+// isAhead reports whether the stream has changes that are not agreed on yet.
+func (s *Stream) isAhead() bool {
+	return s.isShared() && (s.changed || len(s.notes) > 0 || s.agreed < s.index || s.appended < len(s.recs))
+}
+
+// SendFor implements origin.Stream.
+func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte) bool {
+	return s.publisher.PublishFor(intent, s.Env.Account, subj, reply, header, payload)
+}
+
+// SendNow publishes a message at once. deliver is the subject shown where it differs, nil otherwise.
+func (s *Stream) SendNow(subj, reply, deliver, header, payload []byte) bool {
+	return s.publisher.PublishAs(s.Env.Account, subj, reply, deliver, header, payload)
+}
+
+// Send implements consumer.Stream. The message never overtakes queued effects.
+func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
+	if !s.isShared() || len(s.effects)+len(s.waiting) == 0 {
+		return s.SendNow(subj, reply, deliver, header, payload)
+	}
+	return s.sendLater(subj, reply, deliver, header, payload)
+}
+
+// Deliver implements consumer.Stream. A delivery that counts against max_deliver is sent only once
+// it is agreed on, so that a new leader cannot exceed the limit.
+func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []byte) bool {
+	if !counts || !s.isShared() {
+		return s.SendNow(subj, reply, deliver, header, payload)
+	}
+	return s.sendLater(subj, reply, deliver, header, payload)
+}
+
+// sendLater publishes a message when this turn is agreed on. It reports whether the subject has
+// interest now.
+func (s *Stream) sendLater(subj, reply, deliver, header, payload []byte) bool {
+	if !s.Env.Account.HasInterest(subj) {
+		return false
+	}
+	m := &message{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(deliver), bytes.Clone(header), bytes.Clone(payload)}
+	s.effects = append(s.effects, effect{kind: effectMessage, message: m})
+	return true
+}
+
+// Advise publishes an advisory. Call it on the stream's goroutine.
+func (s *Stream) Advise(subj, typ string, body func(events.Advisory) any) {
+	publish := func(err error) {
+		if err != nil {
+			return
+		}
+		if err := events.Publish(s.publisher, s.Env.Account, s.Env.Domain, subj, typ, body); err != nil {
+			s.Env.Log.Errorf("JetStream event %s: %v", subj, err)
+		}
+	}
+	if s.isAhead() {
+		s.effects = append(s.effects, effect{fn: publish})
+		return
+	}
+	publish(nil)
+}

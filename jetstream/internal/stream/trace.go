@@ -1,0 +1,66 @@
+package stream
+
+import (
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// rememberTrace adds the trace destination to a message's header block, if the destination is in
+// the stream's account.
+func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
+	if !s.Env.Lifecycle || p.item == nil || p.item.trace == nil {
+		return hdr
+	}
+	r := p.item.trace
+	hdr = events.RememberSpan(hdr, r, p.item.event)
+	if r.Account() != s.Env.Account.Name() || r.Dest() == "" {
+		return hdr
+	}
+	return protocol.AppendWithHeader(nil, hdr, events.TraceHeader, r.Dest())
+}
+
+// TraceMessage reports a lifecycle event of a message, if lifecycle tracing is on. consumer and
+// deliveries are zero for events without a consumer.
+func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
+	at := s.clock.Now() // the event keeps this time even if it is sent later
+	if s.Env.Lifecycle && s.isAhead() {
+		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
+		kept.SetBody(m.Subject, m.Header, m.Payload)
+		s.effects = append(s.effects, effect{fn: func(err error) {
+			if err == nil {
+				s.reportLife(what, at, &kept, consumer, deliveries)
+			}
+		}})
+		return
+	}
+	s.reportLife(what, at, m, consumer, deliveries)
+}
+
+func (s *Stream) reportLife(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
+	if s.Env.Lifecycle {
+		c := s.consumers[consumer]
+		r := events.Lifecycle{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
+		r.Export(what, m, consumer, deliveries, at, c != nil && c.Config().AckPolicy != api.AckNone)
+		r.Report(what, m, consumer, deliveries, at)
+	}
+}
+
+// TraceSeq is like TraceMessage, but loads the message and reports it once the turn is durable.
+func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries uint64) {
+	s.countEnded(typ, seq, consumer)
+	if !s.Env.Lifecycle {
+		return
+	}
+	var m store.Record
+	if s.Messages.Load(seq, &m) != nil || !events.Remembers(m.Header) {
+		return
+	}
+	at := s.clock.Now()
+	s.effects = append(s.effects, effect{fn: func(err error) {
+		if err == nil {
+			s.reportLife(typ, at, &m, consumer, deliveries)
+		}
+	}})
+}

@@ -1,0 +1,36 @@
+// Package upkeep paces the background work on a server's streams: when it runs (Run), how often a
+// stream gets any (Pace), and how fast its messages are read to find damage (Scrub).
+package jetstream
+
+import (
+	"time"
+)
+
+const (
+	maintenanceTick     = time.Second
+	defaultSyncInterval = 2 * time.Minute
+)
+
+// Run calls maintain each second with the number of the tick, and sync at each syncInterval (two minutes
+// if that is not set), until stop is closed. It also gives back the memory that a burst has left.
+func Run(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
+	if syncInterval <= 0 {
+		syncInterval = defaultSyncInterval
+	}
+	ticks, syncs := time.NewTicker(maintenanceTick), time.NewTicker(syncInterval)
+	defer ticks.Stop()
+	defer syncs.Stop()
+	var waste Collector
+	for tick := 0; ; {
+		select {
+		case <-stop:
+			return
+		case <-ticks.C:
+			tick++
+			maintain(tick)
+			waste.Collect() // after the streams have dropped their buffers
+		case <-syncs.C:
+			sync()
+		}
+	}
+}

@@ -1,0 +1,215 @@
+// Package reserve keeps a server working on a full disk, so that messages can still be removed. [J-70]
+//
+// A file of zeros holds space back (reserve.go). A write that finds no space gets some of it (fs.go).
+// The server then refuses new messages until the file is whole again; in a cluster it does so earlier,
+// while the journal still has space (space.go).
+package jetstream
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"path"
+	"sync"
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+const (
+	reserveFileName = "reserve"
+	// maxReserveGrowth is how many times its size the reserve of a busy cluster member may have.
+	maxReserveGrowth = 8
+	// reserveChunkBytes is how much of the file is read or written at once.
+	reserveChunkBytes = 256 << 10
+)
+
+// Remedy is what the log and /healthz tell the operator of a full disk.
+const Remedy = "free space on it, or purge or delete a stream"
+
+// ReserveOptions describe a reserve.
+type ReserveOptions struct {
+	FS  vfs.FS
+	Dir string
+	Log core.Logger
+	// Size is in bytes, 0 for no reserve.
+	Size int64
+	// Free returns the free bytes of the disk, and Used those that streams take. Both are nil for a server
+	// that has no journal, and may fill its disk.
+	Free, Used func() int64
+	// Changed is called when IsFull has changed. It must not block, and may be nil.
+	Changed func()
+}
+
+// Reserve is the space that is held back on a disk. Any goroutine may use it.
+type Reserve struct {
+	// Immutable after construction.
+	opt  ReserveOptions
+	name string
+
+	gone    atomic.Bool           // a write has found no space, and the file is not whole again
+	left    atomic.Int64          // bytes in the file; changed under mu
+	written atomic.Int64          // bytes, through FS
+	refused atomic.Pointer[error] // why a message was refused last, nil for none since the last Update
+	space   diskSpace
+
+	mu    sync.Mutex // held while the file is changed; guards the fields below
+	size  int64      // Options.Size, or 0 if the file is not midge's
+	extra int64      // bytes beyond size, for what a busy server has under way
+	ours  bool       // the file was found to be midge's
+
+	// Owned by the caller of Update.
+	told        bool  // that messages are refused
+	lastWritten int64 // written at the last Update
+}
+
+// NewReserve returns the reserve of a directory. Hold creates its file.
+func NewReserve(opt ReserveOptions) *Reserve {
+	return &Reserve{opt: opt, name: path.Join(opt.Dir, reserveFileName), size: opt.Size}
+}
+
+// Refuse notes why a message was not stored.
+func (r *Reserve) Refuse(err error) { r.refused.Store(&err) }
+
+// Update is called each second. It logs when messages begin to be refused and when that ends, and
+// restores the reserve as far as there is space.
+func (r *Reserve) Update() {
+	r.logRefusals()
+	written := r.written.Load()
+	if r.growFor(written-r.lastWritten) || r.gone.Load() {
+		r.Hold()
+	}
+	r.lastWritten = written
+	r.forgetTaken()
+}
+
+func (r *Reserve) logRefusals() {
+	cause := r.refused.Swap(nil)
+	full := r.IsFull() || cause != nil && vfs.NoRoom(*cause)
+	switch refuses := full || cause != nil; {
+	case refuses == r.told:
+		return
+	case full:
+		r.opt.Log.Warnf("JetStream: the disk is full, messages are refused: %s", Remedy)
+	case refuses:
+		r.opt.Log.Warnf("JetStream: messages are refused: %v", *cause)
+	default:
+		r.opt.Log.Noticef("JetStream: messages are stored again")
+	}
+	r.told = !r.told
+}
+
+// growFor reports whether the reserve is to grow after a second in which some bytes were written. A
+// cluster cannot take back what is under way when something else fills the disk, and that is less
+// than it writes in a second.
+func (r *Reserve) growFor(written int64) bool {
+	if r.opt.Free == nil || written < r.left.Load()/2 || r.IsFull() {
+		return false
+	}
+	extra := min(written, r.opt.Free()/maxReserveGrowth)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.extra = min(max(r.extra, extra), (maxReserveGrowth-1)*r.size)
+	return r.size+r.extra > r.left.Load()
+}
+
+// IsMissing reports whether there is no reserve yet.
+func (r *Reserve) IsMissing() bool {
+	f, err := r.opt.FS.Open(r.name)
+	if err == nil {
+		err = f.Close()
+	}
+	return errors.Is(err, vfs.ErrNotExist)
+}
+
+// Hold creates the reserve or restores it, as far as there is space. If that fails for another
+// reason, the server does without.
+func (r *Reserve) Hold() {
+	defer r.look()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.size == 0 {
+		return
+	}
+	if err := r.fillLocked(); vfs.NoRoom(err) || !vfs.Short(err) { // short of something else: as before
+		r.gone.Store(vfs.NoRoom(err) && r.left.Load() < r.size)
+	}
+}
+
+func (r *Reserve) fillLocked() (err error) {
+	f, err := r.opt.FS.Open(r.name)
+	if errors.Is(err, vfs.ErrNotExist) {
+		f, err = r.opt.FS.Create(r.name)
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	if r.ours = r.ours || size <= 2*maxReserveGrowth*r.size && isBlank(f, size); !r.ours {
+		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so nothing is kept back for a full disk", r.name)
+		r.size = 0
+		return nil
+	}
+	zeros := make([]byte, reserveChunkBytes)
+	for want := r.size + r.extra; size < want && err == nil; {
+		var n int
+		n, err = f.WriteAt(zeros[:min(want-size, reserveChunkBytes)], size) // a longer file alone would take no space
+		size += int64(n)
+	}
+	r.left.Store(size)
+	return err
+}
+
+// isBlank reports whether there are only zeros in a file.
+func isBlank(f vfs.File, size int64) bool {
+	b := make([]byte, min(size, reserveChunkBytes))
+	for off := int64(0); off < size; off += reserveChunkBytes {
+		n, err := f.ReadAt(b, off)
+		if err != nil && !errors.Is(err, io.EOF) || bytes.Count(b[:n], []byte{0}) < n {
+			return false
+		}
+	}
+	return true
+}
+
+const (
+	// slackBytes is given up beyond what a write needs, for the file system's own records.
+	slackBytes = 32 << 10
+	// smallReserveBytes is the most that one write gets of the last quarter of the reserve, which is kept for
+	// purges, deletes, elections and restarts.
+	smallReserveBytes = 64 << 10
+)
+
+// release gives up space for a write of some bytes, and reports whether it could. It gives no more than
+// that, since whatever has filled the disk may take all that it finds.
+func (r *Reserve) release(need int) bool {
+	defer r.look()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.size == 0 {
+		return false
+	}
+	r.gone.Store(true)
+	r.extra = 0
+	left := r.left.Load()
+	rest := max(left-int64(need)-slackBytes, 0)
+	if left == 0 || need > smallReserveBytes && rest < r.size/4 {
+		return false
+	}
+	f, err := r.opt.FS.Open(r.name)
+	if err == nil {
+		err = errors.Join(f.Truncate(rest), f.Close())
+	}
+	if err != nil { // as on a file system that needs space to truncate
+		if rest = 0; r.opt.FS.Remove(r.name) != nil {
+			return false
+		}
+	}
+	r.left.Store(rest)
+	return true
+}

@@ -1,0 +1,76 @@
+package jetstream
+
+import "github.com/midge-nats/midge/jetstream/vfs"
+
+// FS returns the disk with calls that take from the reserve when they find no space.
+func (r *Reserve) FS() vfs.FS { return &reserveFS{r.opt.FS, r} }
+
+type reserveFS struct {
+	vfs.FS
+	reserve *Reserve
+}
+
+// retry repeats a call that needs little space for as long as the reserve has any.
+func (r *Reserve) retry(call func() error) error {
+	err := call()
+	for vfs.NoRoom(err) && r.release(0) {
+		err = call()
+	}
+	return err
+}
+
+// Create implements vfs.FS.
+func (d *reserveFS) Create(name string) (f vfs.File, err error) {
+	err = d.reserve.retry(func() error {
+		f, err = d.FS.Create(name)
+		return err
+	})
+	return d.wrap(f, err)
+}
+
+// Open implements vfs.FS.
+func (d *reserveFS) Open(name string) (vfs.File, error) { return d.wrap(d.FS.Open(name)) }
+
+func (d *reserveFS) wrap(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &reserveFile{f, d.reserve}, nil
+}
+
+// Rename implements vfs.FS.
+func (d *reserveFS) Rename(from, to string) error {
+	return d.reserve.retry(func() error { return d.FS.Rename(from, to) })
+}
+
+// MkdirAll implements vfs.FS.
+func (d *reserveFS) MkdirAll(name string) error {
+	return d.reserve.retry(func() error { return d.FS.MkdirAll(name) })
+}
+
+type reserveFile struct {
+	vfs.File
+	reserve *Reserve
+}
+
+// WriteAt implements vfs.File.
+func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
+	n, err := f.File.WriteAt(p, off)
+	for err != nil && vfs.NoRoom(err) && f.reserve.release(len(p)-n) {
+		var more int
+		more, err = f.File.WriteAt(p[n:], off+int64(n))
+		n += more
+	}
+	f.reserve.written.Add(int64(n))
+	return n, err
+}
+
+// Sync implements vfs.File. A failed sync is not repeated, since the system may have dropped the data:
+// the space is for the caller's next attempt.
+func (f *reserveFile) Sync() error {
+	err := f.File.Sync()
+	if err != nil && vfs.NoRoom(err) {
+		f.reserve.release(smallReserveBytes)
+	}
+	return err
+}

@@ -1,0 +1,67 @@
+package jetstream
+
+import (
+	"testing"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// Writes to a full disk get no more of the reserve than they need, and large ones not its last quarter.
+// It is restored when there is space.
+func TestReserveIsReleasedInSteps(t *testing.T) {
+	const size = 1 << 20
+	mem := vfs.NewMem()
+	if err := mem.MkdirAll("data"); err != nil {
+		t.Fatal(err)
+	}
+	disk := &vfs.Faults{FS: mem}
+	r := NewReserve(ReserveOptions{FS: disk, Dir: "data", Size: size, Log: new(testutil.Log)})
+	r.Hold()
+	f, err := r.FS().Create("data/file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, x := range []struct {
+		write, left int // half of the write goes through before it fails
+		fails       bool
+	}{
+		{8 << 10, size - 4<<10 - slackBytes, false},
+		{2 * size, size - 4<<10 - slackBytes, true},
+		{size, size/2 - 4<<10 - 2*slackBytes, false},
+		{size / 2, size/2 - 4<<10 - 2*slackBytes, true},
+	} {
+		disk.SetHook(vfs.FailNth(vfs.OpWrite, "file", 1, false, vfs.ErrNoSpace))
+		n, err := f.WriteAt(make([]byte, x.write), 0)
+		if left := len(mem.Bytes("data/reserve")); left != x.left || (err != nil) != x.fails || err == nil && n != x.write || !r.IsFull() {
+			t.Fatalf("a write of %d bytes: %d, %v, and %d are left, want %d", x.write, n, err, left, x.left)
+		}
+	}
+	if r.Update(); r.IsFull() || len(mem.Bytes("data/reserve")) != size {
+		t.Error("the reserve is not restored")
+	}
+}
+
+// A cluster member stops admitting messages while there is headroom, and takes those of others up to
+// half of its reserve.
+func TestHeadroom(t *testing.T) {
+	mem := vfs.NewMem()
+	if err := mem.MkdirAll("data"); err != nil {
+		t.Fatal(err)
+	}
+	free, changes := int64(20<<20), 0
+	r := NewReserve(ReserveOptions{
+		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
+		Free: func() int64 { return free }, Used: func() int64 { return 80<<20 - free }, Changed: func() { changes++ },
+	})
+	if r.Hold(); !r.Admits(1 << 20) {
+		t.Error("a message is refused with a quarter of the disk free")
+	}
+	free = 9 << 20
+	if r.Update(); r.Admits(1) || changes != 1 {
+		t.Errorf("a message is admitted with less than an eighth free, after %d changes", changes)
+	}
+	if !r.Takes(5<<20) || r.Takes(1<<20) {
+		t.Error("want space for 5 MB twice, and no more")
+	}
+}

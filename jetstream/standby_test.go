@@ -1,0 +1,78 @@
+package jetstream
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// leaderIs returns whom a server stands by for, "" if it leads.
+func (s *Standby) leaderIs() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.leader
+}
+
+func newServer(disk vfs.FS) *Standby {
+	return NewStandby(StandbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), Claimed: func() {}})
+}
+
+// A server stands by for the one that has had streams longest, in whatever order it
+// learns of the others, and whether it was there before or not.
+func TestLeaderIsTheSameForAll(t *testing.T) {
+	now := time.Now().UTC()
+	claims := map[string]*api.Claim{
+		"new": {Since: now.Add(-time.Hour)}, "old": {Since: now.Add(-time.Minute), Streams: true},
+		"older": {Since: now.Add(-2 * time.Minute), Streams: true}, "none": nil,
+	}
+	for _, order := range [][]string{{"new", "old", "older", "none"}, {"none", "older", "old", "new"}, {"old", "older", "new", "older", "old"}} {
+		disk := vfs.NewMem()
+		for _, life := range []Role{RoleOpen, RoleStandby} {
+			e := newServer(disk)
+			if role := e.Recall(false); role != life {
+				t.Fatalf("%v: the role is %d, want %d", order, role, life)
+			}
+			stood := 0
+			for _, name := range order {
+				if e.NoteClaim(name, claims[name]) {
+					stood++
+				}
+			}
+			if e.leaderIs() != "older" || e.Claim() != nil || life == RoleOpen && stood != 1 {
+				t.Errorf("%v: %q leads, stood back %d times", order, e.leaderIs(), stood)
+			}
+		}
+		alone := newServer(disk)
+		if role := alone.Recall(true); role != RoleLeader || alone.leaderIs() != "" {
+			t.Errorf("a server that is alone stands by for %q", alone.leaderIs())
+		}
+	}
+}
+
+// A server with streams leads those that have none, however long they have been
+// there. One that does not stand by soon is complained about, until it does.
+func TestLeaderComplains(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newServer(vfs.NewMem())
+		e.Recall(false)
+		e.NoteStreams()
+		early := &api.Claim{Since: time.Now().Add(-time.Hour)}
+		if e.NoteClaim("other", early) || len(e.Problems("")) != 0 {
+			t.Errorf("with one that has just come: %+v", e.Problems(""))
+		}
+		<-time.After(rivalPatience)
+		if e.NoteClaim("other", early) || len(e.Problems("")) != 1 {
+			t.Errorf("with two that serve: %+v", e.Problems(""))
+		}
+		if e.NoteClaim("other", nil) || len(e.Problems("")) != 0 {
+			t.Errorf("with one that serves: %+v", e.Problems(""))
+		}
+		if e.NoteClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true}); e.Claim() != nil {
+			t.Error("the one who has had streams longer does not lead")
+		}
+	})
+}

@@ -1,0 +1,80 @@
+// Package expiry keeps the messages that have a life of their own in the order in
+// which they end. Both stores use it.
+package store
+
+// Expiry is a message with a TTL.
+type Expiry struct {
+	Expires int64 // Unix nanoseconds
+	Seq     uint64
+}
+
+// ExpiryHeap holds entries, the first to expire on top, at index 0. Messages that were
+// removed otherwise stay in until they come up. It is a plain binary heap rather
+// than container/heap, whose interface would box every entry.
+type ExpiryHeap []Expiry
+
+func (h ExpiryHeap) less(i, j int) bool {
+	return h[i].Expires < h[j].Expires || h[i].Expires == h[j].Expires && h[i].Seq < h[j].Seq
+}
+
+// Add puts a message in.
+func (h *ExpiryHeap) Add(expires int64, seq uint64) {
+	*h = append(*h, Expiry{expires, seq})
+	s := *h
+	for i := len(s) - 1; i > 0; {
+		up := (i - 1) / 2
+		if !s.less(i, up) {
+			return
+		}
+		s[i], s[up] = s[up], s[i]
+		i = up
+	}
+}
+
+// Pop takes the first to expire out. The heap must not be empty.
+func (h *ExpiryHeap) Pop() Expiry {
+	s := *h
+	top := s[0]
+	n := len(s) - 1
+	s[0] = s[n]
+	s = s[:n]
+	*h = s
+	for i := 0; ; {
+		k := 2*i + 1
+		if k >= n {
+			return top
+		}
+		if k+1 < n && s.less(k+1, k) {
+			k++
+		}
+		if !s.less(k, i) {
+			return top
+		}
+		s[i], s[k] = s[k], s[i]
+		i = k
+	}
+}
+
+// Due appends to seqs the messages that have expired at now, until seqs has limit of
+// them, and returns when the next one expires, 0 if there is none. Expired messages
+// stay in the heap as long as exists reports true for them.
+func (h *ExpiryHeap) Due(now int64, limit int, exists func(seq uint64) bool, seqs []uint64) (due []uint64, next int64) {
+	var expired []Expiry
+	for len(*h) > 0 {
+		top := (*h)[0]
+		if !exists(top.Seq) {
+			h.Pop()
+			continue
+		}
+		if top.Expires > now || len(seqs) >= limit {
+			next = top.Expires
+			break
+		}
+		expired = append(expired, h.Pop())
+		seqs = append(seqs, top.Seq)
+	}
+	for _, e := range expired {
+		h.Add(e.Expires, e.Seq)
+	}
+	return seqs, next
+}

@@ -1,0 +1,54 @@
+package store
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+func TestHeapSorts(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 1))
+	var h ExpiryHeap
+	var want []int64
+	for i := range 1000 {
+		e := int64(rng.IntN(300))
+		h.Add(e, uint64(i))
+		want = append(want, e)
+	}
+	slices.Sort(want)
+	last := Expiry{}
+	for i, w := range want {
+		got := h.Pop()
+		if got.Expires != w || i > 0 && got.Expires == last.Expires && got.Seq < last.Seq {
+			t.Fatalf("entry %d is %+v after %+v, want expiry %d", i, got, last, w)
+		}
+		last = got
+	}
+}
+
+// Expired messages are returned until they are removed, at most limit at a time.
+func TestDue(t *testing.T) {
+	var h ExpiryHeap
+	for seq, expires := range []int64{50, 10, 30, 20, 40} {
+		h.Add(expires, uint64(seq))
+	}
+	removed := uint64(3) // expires at 20
+	exists := func(seq uint64) bool { return seq != removed }
+	for _, c := range []struct {
+		now   int64
+		limit int
+		due   []uint64
+		next  int64
+	}{
+		{5, 10, nil, 10},
+		{30, 10, []uint64{1, 2}, 40},
+		{30, 1, []uint64{1}, 30},
+		{50, 10, []uint64{1, 2, 4, 0}, 0},
+	} {
+		if due, next := h.Due(c.now, c.limit, exists, nil); !slices.Equal(due, c.due) || next != c.next {
+			t.Errorf("at %d, limit %d: %d are due and the next at %d, want %d and %d", c.now, c.limit, due, next, c.due, c.next)
+		}
+	}
+}

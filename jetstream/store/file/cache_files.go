@@ -1,0 +1,159 @@
+// Package cache keeps open the files that a stream reads, and its index pages in memory, as long as
+// they are used: a bounded number of each.
+package file
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"sync"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// maxOpenFiles bounds the files that one stream keeps open for reading; more
+// are open only while they are all being read.
+const maxOpenFiles = 64
+
+// Files opens the files of a folder when they are read and closes those idle for longest.
+type Files struct {
+	fs  vfs.FS
+	dir string
+
+	// Guarded by mu.
+	mu   sync.Mutex
+	open []*File
+	hand int
+}
+
+// NewFiles returns those of a folder.
+func NewFiles(fs vfs.FS, dir string) *Files { return &Files{fs: fs, dir: dir} }
+
+// File is one file that may or may not be open.
+type File struct {
+	Name string // immutable after construction
+
+	// Guarded by Files.mu.
+	file    vfs.File
+	readers int
+	used    bool
+	retired bool
+}
+
+// Acquire returns the open file; Release must follow.
+func (p *Files) Acquire(h *File) (vfs.File, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if h.file == nil {
+		f, err := p.fs.Open(path.Join(p.dir, h.Name))
+		if err != nil {
+			return nil, fmt.Errorf("open %s: %w", h.Name, err)
+		}
+		p.adoptLocked(h, f)
+	}
+	h.used = true
+	h.readers++
+	return h.file, nil
+}
+
+// Adopt sets the file of a handle, which is open already.
+func (p *Files) Adopt(h *File, f vfs.File) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.adoptLocked(h, f)
+}
+
+func (p *Files) adoptLocked(h *File, f vfs.File) {
+	h.file = f
+	if len(p.open) >= maxOpenFiles {
+		p.evictLocked()
+	}
+	p.open = append(p.open, h)
+}
+
+// evictLocked closes one idle file: the next that was not used since the hand
+// passed it last.
+func (p *Files) evictLocked() {
+	for range 2 * len(p.open) {
+		p.hand = (p.hand + 1) % len(p.open)
+		h := p.open[p.hand]
+		if h.readers == 0 && !h.used {
+			p.closeLocked(h)
+			return
+		}
+		h.used = false
+	}
+}
+
+func (p *Files) closeLocked(h *File) {
+	if i := slices.Index(p.open, h); i >= 0 {
+		p.open[i] = p.open[len(p.open)-1]
+		p.open = p.open[:len(p.open)-1]
+	}
+	if h.file != nil {
+		// Everything that matters was synced, and reported, before.
+		_ = h.file.Close()
+		h.file = nil
+	}
+}
+
+// Release ends what Acquire has begun.
+func (p *Files) Release(h *File) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h.readers--
+	if h.readers == 0 && h.retired {
+		p.closeLocked(h)
+	}
+}
+
+// Retire closes the file as soon as its last reader is done.
+func (p *Files) Retire(h *File) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h.retired = true
+	if h.readers == 0 {
+		p.closeLocked(h)
+	}
+}
+
+// Size returns the size of a file by its handle.
+func (p *Files) Size(h *File) (int64, error) {
+	f, err := p.Acquire(h)
+	if err != nil {
+		return 0, err
+	}
+	defer p.Release(h)
+	return f.Size()
+}
+
+// ReadAt reads from a file by its handle.
+func (p *Files) ReadAt(h *File, b []byte, off int64) (int, error) {
+	f, err := p.Acquire(h)
+	if err != nil {
+		return 0, err
+	}
+	n, err := f.ReadAt(b, off)
+	p.Release(h)
+	return n, err
+}
+
+// Tidy closes the files that nobody has read since the last look.
+func (p *Files) Tidy() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := len(p.open) - 1; i >= 0; i-- {
+		if h := p.open[i]; h.readers == 0 && !h.used {
+			p.closeLocked(h)
+		} else {
+			h.used = false
+		}
+	}
+}
+
+// Open returns the number of files that are open.
+func (p *Files) Open() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.open)
+}

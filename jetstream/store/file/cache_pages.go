@@ -1,0 +1,91 @@
+package file
+
+import (
+	"sync"
+
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+)
+
+// Pages keeps index pages, the recently used ones: a second chance clock
+// over a fixed number of slots. Pages are immutable, so a reader may go on using
+// one that has been evicted.
+type Pages struct {
+	mu    sync.Mutex
+	limit int // of slots, which are made when they are needed: most stores of a server rest
+	slots []pageSlot
+	where map[PageKey]int
+	hand  int
+	// wanted is set when a page is asked for, until the next look of tidy.
+	wanted bool
+}
+
+// PageKey names a page.
+type PageKey struct {
+	Index uint64 // unique, also after the index was rebuilt
+	Page  uint32
+}
+
+type pageSlot struct {
+	key  PageKey
+	data []byte
+	used bool
+}
+
+// NewPages returns a cache for about so many bytes.
+func NewPages(bytes int) *Pages {
+	return &Pages{limit: max(16, bytes/format.PageBytes), where: map[PageKey]int{}}
+}
+
+// Get returns a page, nil if it is not there.
+func (c *Pages) Get(k PageKey) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wanted = true
+	i, ok := c.where[k]
+	if !ok {
+		return nil
+	}
+	c.slots[i].used = true
+	return c.slots[i].data
+}
+
+// Put keeps a page, which nobody changes any more.
+func (c *Pages) Put(k PageKey, data []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, ok := c.where[k]; ok {
+		return
+	}
+	if len(c.slots) < c.limit {
+		c.where[k] = len(c.slots)
+		c.slots = append(c.slots, pageSlot{key: k, data: data})
+		return
+	}
+	for c.slots[c.hand].used {
+		c.slots[c.hand].used = false
+		c.hand = (c.hand + 1) % len(c.slots)
+	}
+	delete(c.where, c.slots[c.hand].key)
+	c.slots[c.hand] = pageSlot{key: k, data: data}
+	c.where[k] = c.hand
+	c.hand = (c.hand + 1) % len(c.slots)
+}
+
+// Drop releases all pages.
+func (c *Pages) Drop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.where)
+	c.slots, c.hand = nil, 0
+}
+
+// Tidy forgets all pages if none was wanted since the last look.
+func (c *Pages) Tidy() {
+	c.mu.Lock()
+	wanted := c.wanted
+	c.wanted = false
+	c.mu.Unlock()
+	if !wanted {
+		c.Drop()
+	}
+}

@@ -1,0 +1,72 @@
+// Package seqset is a set of sequences, such as those of a stream's messages that are lost.
+package file
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// Set keeps sequences as sorted, separate ranges: few of them. The zero Set is empty.
+type Set struct {
+	Ranges []store.SeqRange
+	Count  uint64 // of sequences
+}
+
+// At finds the first range that ends at or after seq.
+func (s *Set) At(seq uint64) int {
+	return sort.Search(len(s.Ranges), func(i int) bool { return s.Ranges[i].Last >= seq })
+}
+
+// Has reports whether a sequence is in the set.
+func (s *Set) Has(seq uint64) bool {
+	i := s.At(seq)
+	return i < len(s.Ranges) && s.Ranges[i].First <= seq
+}
+
+// Add puts in a range; what is there already is not counted again.
+func (s *Set) Add(first, last uint64) {
+	if first > last || first == 0 {
+		return
+	}
+	i := s.At(first - 1)
+	j := i
+	for j < len(s.Ranges) && (last == ^uint64(0) || s.Ranges[j].First <= last+1) {
+		first, last = min(first, s.Ranges[j].First), max(last, s.Ranges[j].Last)
+		s.Count -= s.Ranges[j].Last - s.Ranges[j].First + 1
+		j++
+	}
+	s.Ranges = slices.Replace(s.Ranges, i, j, store.SeqRange{First: first, Last: last})
+	s.Count += last - first + 1
+}
+
+// Remove takes a range out.
+func (s *Set) Remove(first, last uint64) {
+	for i := s.At(first); i < len(s.Ranges) && s.Ranges[i].First <= last; {
+		r := s.Ranges[i]
+		var keep []store.SeqRange
+		if r.First < first {
+			keep = append(keep, store.SeqRange{First: r.First, Last: first - 1})
+		}
+		if r.Last > last {
+			keep = append(keep, store.SeqRange{First: last + 1, Last: r.Last})
+		}
+		s.Count -= min(r.Last, last) - max(r.First, first) + 1
+		s.Ranges = slices.Replace(s.Ranges, i, i+1, keep...)
+		i += len(keep)
+	}
+}
+
+// List enumerates at most n sequences.
+func (s *Set) List(n int) (seqs []uint64) {
+	for _, r := range s.Ranges {
+		for seq := r.First; len(seqs) < n; seq++ {
+			seqs = append(seqs, seq)
+			if seq == r.Last {
+				break
+			}
+		}
+	}
+	return seqs
+}

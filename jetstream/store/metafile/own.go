@@ -1,0 +1,180 @@
+// Package ownfile writes files of midge's whole, and removes no others: people keep all kinds of
+// things in the folder of a server.
+package metafile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// HoldsOwn reports whether a folder has files that only a file.Store makes: segments,
+// whole or damaged. It changes nothing.
+func HoldsOwn(fs vfs.FS, dir string) bool {
+	names, err := fs.List(dir)
+	if err != nil {
+		return false
+	}
+	for _, n := range names {
+		if _, ok := format.ParseName(strings.TrimPrefix(n, format.LostPrefix), format.SegmentSuffix); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// ClearOwn removes the files that a file.Store and metafile.Write have made in a folder, but
+// for the metadata called keep, and then the folder if it is empty. What else is
+// in it stays. The removals are durable when it returns, if anything is left; a
+// folder that does not exist is no error.
+func ClearOwn(fs vfs.FS, dir string, keep ...string) error {
+	names, err := fs.List(dir)
+	if errors.Is(err, vfs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("clear: %w", err)
+	}
+	left := len(names)
+	for _, n := range names {
+		if slices.Contains(keep, strings.TrimSuffix(n, format.MetaSuffix)) {
+			continue
+		}
+		removed, err := removeOwn(fs, path.Join(dir, n))
+		if err != nil {
+			return fmt.Errorf("clear: %w", err)
+		}
+		if removed {
+			left--
+		}
+	}
+	if left < len(names) {
+		if err := fs.SyncDir(dir); err != nil {
+			return fmt.Errorf("clear: %w", err)
+		}
+	}
+	if left == 0 {
+		if err := fs.Remove(dir); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+			return fmt.Errorf("clear: %w", err)
+		}
+	}
+	return nil
+}
+
+// IsOwn reports whether a file was written by a file.Store or metafile.Write. The names of
+// segments and their indexes are nobody else's; for the others it is what they
+// begin with that counts. An error says that the disk has failed to tell.
+func IsOwn(fs vfs.FS, dir, name string) (bool, error) {
+	made, err := recognize(fs, dir, name)
+	if err == nil || errors.Is(err, vfs.ErrNotExist) || errors.Is(err, os.ErrPermission) {
+		return made, nil
+	}
+	if _, listErr := fs.List(path.Join(dir, name)); listErr == nil { // a folder
+		return false, nil
+	}
+	return false, err
+}
+
+// recognize is Made with every error of reading the file.
+func recognize(fs vfs.FS, dir, name string) (bool, error) {
+	base := strings.TrimSuffix(name, format.TempSuffix)
+	kept := strings.TrimPrefix(base, format.LostPrefix)
+	if n, rest, more := strings.Cut(kept, "-"); kept != base && more && strings.Trim(n, "0123456789") == "" {
+		kept = rest
+	}
+	if storeFile(kept) {
+		return true, nil
+	}
+	switch {
+	case name == lockName:
+		return empty(fs, path.Join(dir, name))
+	case base == format.CheckpointName:
+		return begins(fs, path.Join(dir, name), format.CheckpointMagic)
+	case strings.HasSuffix(base, format.MetaSuffix), strings.HasSuffix(base, format.MetaOldSuffix):
+		return begins(fs, path.Join(dir, name), format.MetaMagic)
+	}
+	return false, nil
+}
+
+// Unfinished reports whether a file is metadata that metafile.Write had not completed when
+// the machine stopped: it never counted.
+func Unfinished(fs vfs.FS, dir, name string) bool {
+	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
+	if !unfinished || !strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix) {
+		return false
+	}
+	made, _ := IsOwn(fs, dir, name) // in doubt it is left alone
+	return made
+}
+
+// storeFile reports whether a name is that of a segment or an index.
+func storeFile(name string) bool {
+	_, segment := format.ParseName(name, format.SegmentSuffix)
+	_, index := format.ParseName(name, format.IndexSuffix)
+	return segment || index
+}
+
+// lockName is the file by which vfs.OS locks a directory.
+const lockName = "LOCK"
+
+// empty reports whether there is nothing in a file.
+func empty(fs vfs.FS, name string) (bool, error) {
+	f, err := fs.Open(name)
+	if err != nil {
+		return false, err
+	}
+	size, err := f.Size()
+	_ = f.Close() // it was only looked at
+	return err == nil && size == 0, err
+}
+
+// RemoveOwn removes a file that midge has made. What somebody else has put there
+// stays.
+func RemoveOwn(fs vfs.FS, name string) error {
+	_, err := removeOwn(fs, name)
+	return err
+}
+
+// removeOwn is Remove, and reports whether the file was midge's.
+func removeOwn(fs vfs.FS, name string) (bool, error) {
+	made, err := IsOwn(fs, path.Dir(name), path.Base(name))
+	if made {
+		err = fs.Remove(name)
+	}
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		return false, fmt.Errorf("remove %s: %w", name, err)
+	}
+	return made, nil
+}
+
+// begins reports whether a file begins with a mark. A power cut may have left
+// zeros in its place, or nothing, and damage may have changed a byte.
+func begins(fs vfs.FS, name string, mark [8]byte) (bool, error) {
+	f, err := fs.Open(name)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	var b [8]byte
+	n, err := f.ReadAt(b[:], 0)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	if b == [8]byte{} {
+		return true, nil
+	}
+	wrong := 0
+	for i := range n {
+		if b[i] != mark[i] {
+			wrong++
+		}
+	}
+	return wrong <= 1, nil
+}
