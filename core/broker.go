@@ -83,7 +83,7 @@ func (b *Broker) SetLimitsChanged(fn func(acc *Account)) { b.limitsChanged = fn 
 // reply subjects of measured requests: letters and digits. Call it before the first
 // connection.
 func (b *Broker) SetLatencies(l Latencies, name string) {
-	b.latencies, b.measuredReplySuffix = l, []byte("."+name+Mark)
+	b.latencies, b.measuredReplySuffix = l, []byte("."+name+latencyMark)
 }
 
 // AddSubscriptionObserver adds an observer of subscriptions. Call it before the first connection.

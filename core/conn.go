@@ -64,8 +64,8 @@ type Conn struct {
 
 	ping pinger
 
-	mappedReplies Replies                          // of other clusters
-	requestTimes  atomic.Pointer[Times]            // nil until another server measures a request
+	mappedReplies gatewayReplies                   // of other clusters
+	requestTimes  atomic.Pointer[requestTimes]     // nil until another server measures a request
 	written       atomic.Pointer[writtenPositions] // nil until a write to a stream is acknowledged
 
 	// replies are guarded by outbound.mu and recorded before the message can leave, so

@@ -116,7 +116,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if IsGatewayReply(reply) {
 		reply = c.mappedReplies.Remember(reply)
 	}
-	if IsReply(reply) && m.From.IsLink() {
+	if isLatencyReply(reply) && m.From.IsLink() {
 		c.noteRequestTime(reply)
 	}
 	var permission *access.Responses

@@ -37,7 +37,7 @@ func (p *Publisher) flush() {
 func (p *Publisher) flushShared(c *Conn) {
 	if p.writes == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.writes = NewSharedWork(p.broker.processors, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
+		p.writes = newSharedWork(p.broker.processors, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
 	}
 	p.writes.Do(c)
 }

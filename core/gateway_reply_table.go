@@ -46,9 +46,9 @@ func PlainReply(subject []byte) []byte {
 	return subject
 }
 
-// Replies are the replies of other clusters that a client was shown without
+// gatewayReplies are the replies of other clusters that a client was shown without
 // their prefix.
-type Replies struct {
+type gatewayReplies struct {
 	any   atomic.Bool // looked at before each publish
 	mu    sync.Mutex  // guards the fields below
 	full  map[string]mappedReply
@@ -61,11 +61,11 @@ type mappedReply struct {
 }
 
 // Any reports whether there may be one.
-func (a *Replies) Any() bool { return a.any.Load() }
+func (a *gatewayReplies) Any() bool { return a.any.Load() }
 
 // Remember takes the prefix from a reply and keeps it for the answer. The latest
 // of the same name wins. [G-27]
-func (a *Replies) Remember(reply []byte) (plain []byte) {
+func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
 	_, _, plain = SplitGatewayReply(reply)
 	full := string(reply)
 	now := time.Now()
@@ -81,7 +81,7 @@ func (a *Replies) Remember(reply []byte) (plain []byte) {
 }
 
 // Find returns the mapped reply that a subject stands for, "" if none does.
-func (a *Replies) Find(subject []byte) string {
+func (a *gatewayReplies) Find(subject []byte) string {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,7 +94,7 @@ func (a *Replies) Find(subject []byte) string {
 }
 
 // sweepLocked forgets what is too old now and then.
-func (a *Replies) sweepLocked(now time.Time) {
+func (a *gatewayReplies) sweepLocked(now time.Time) {
 	if now.Sub(a.swept) < GatewayReplyLifetime {
 		return
 	}

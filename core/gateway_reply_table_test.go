@@ -37,7 +37,7 @@ func TestMappedReplies(t *testing.T) {
 // An answer finds the latest request of its subject for a while; then nothing is kept. [G-27]
 func TestRepliesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var r Replies
+		var r gatewayReplies
 		if r.Any() || r.Find([]byte("inbox")) != "" {
 			t.Error("there is a reply before any request")
 		}

@@ -7,20 +7,20 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Waiting counts the measured requests of an account's users that have no answer yet, by
+// latencyReplies counts the measured requests of an account's users that have no answer yet, by
 // the subject that it is to go to: when a requester leaves, the service is notified at
 // once.
-type Waiting struct {
+type latencyReplies struct {
 	any     atomic.Bool // looked at whenever a subscription ends
 	mu      sync.Mutex  // guards the field below
 	replies map[string]int
 }
 
 // Any reports whether there is one.
-func (a *Waiting) Any() bool { return a.any.Load() }
+func (a *latencyReplies) Any() bool { return a.any.Load() }
 
 // Add counts a request that waits for an answer.
-func (a *Waiting) Add(reply []byte) {
+func (a *latencyReplies) Add(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies == nil {
@@ -31,7 +31,7 @@ func (a *Waiting) Add(reply []byte) {
 }
 
 // Remove ends the count of a request.
-func (a *Waiting) Remove(reply []byte) {
+func (a *latencyReplies) Remove(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies[string(reply)]--; a.replies[string(reply)] <= 0 {
@@ -41,7 +41,7 @@ func (a *Waiting) Remove(reply []byte) {
 }
 
 // Matches reports whether somebody who subscribed to a pattern waits for an answer.
-func (a *Waiting) Matches(pattern string) bool {
+func (a *latencyReplies) Matches(pattern string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies[pattern] > 0 {

@@ -9,20 +9,20 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Mark ends the reply subjects of requests that are measured. Before it stands
+// latencyMark ends the reply subjects of requests that are measured. Before it stands
 // the name of the server that does so: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
-const Mark = ".T"
+const latencyMark = ".T"
 
 const latencyReplyPrefix = protocol.ServiceReplyPrefix
 
-// IsReply reports whether a reply subject asks for the time that its answer takes.
-func IsReply(reply []byte) bool {
-	return len(reply) > len(latencyReplyPrefix)+len(Mark) && string(reply[len(reply)-len(Mark):]) == Mark && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
+// isLatencyReply reports whether a reply subject asks for the time that its answer takes.
+func isLatencyReply(reply []byte) bool {
+	return len(reply) > len(latencyReplyPrefix)+len(latencyMark) && string(reply[len(reply)-len(latencyMark):]) == latencyMark && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
 
-// Times are when a client was sent the requests of other servers that it has not answered
+// requestTimes are when a client was sent the requests of other servers that it has not answered
 // yet.
-type Times struct {
+type requestTimes struct {
 	mu      sync.Mutex
 	started map[string]time.Time // by reply subject
 }
@@ -35,7 +35,7 @@ const (
 )
 
 // Begin records that the client is being sent a request.
-func (t *Times) Begin(reply []byte) {
+func (t *requestTimes) Begin(reply []byte) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -55,7 +55,7 @@ func (t *Times) Begin(reply []byte) {
 }
 
 // End returns when the client was sent the request with this reply subject, and forgets it.
-func (t *Times) End(reply []byte) (began time.Time, found bool) {
+func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	began, found = t.started[string(reply)]

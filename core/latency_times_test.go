@@ -11,7 +11,7 @@ import (
 // never answered make room.
 func TestTimesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Times
+		var c requestTimes
 		for i := range maxRequestTimes + 10 {
 			c.Begin(fmt.Appendf(nil, "_R_.%d.T", i))
 		}
@@ -35,7 +35,7 @@ func TestTimesAreForgotten(t *testing.T) {
 // Whoever waits for several answers at one subject waits until the last has come, and a
 // subscription to a pattern may be theirs.
 func TestWaiting(t *testing.T) {
-	var w Waiting
+	var w latencyReplies
 	w.Add([]byte("inbox.1"))
 	w.Add([]byte("inbox.1"))
 	for range 2 {

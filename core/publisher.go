@@ -28,12 +28,12 @@ type Publisher struct {
 	accounts map[*Account]*accountState
 	active   []*accountState // used in this batch
 
-	toFlush []*Conn           // destinations that this publisher will flush
-	writes  *Work[*Conn]      // to them; nil until there are several at once
-	traces  []*trace.Recorder // complete, to be published at the end of the batch
-	stalled time.Duration     // how long this batch was held back
-	paced   int64             // the only receiver's writtenMsgs when keepPace last waited for it
-	allowed access.Cache      // of the connection's permissions
+	toFlush []*Conn            // destinations that this publisher will flush
+	writes  *sharedWork[*Conn] // to them; nil until there are several at once
+	traces  []*trace.Recorder  // complete, to be published at the end of the batch
+	stalled time.Duration      // how long this batch was held back
+	paced   int64              // the only receiver's writtenMsgs when keepPace last waited for it
+	allowed access.Cache       // of the connection's permissions
 }
 
 // publishState is what publishing needs: most connections of a large server only

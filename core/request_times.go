@@ -21,7 +21,7 @@ type TimedAnswer struct {
 func (c *Conn) noteRequestTime(reply []byte) {
 	t := c.requestTimes.Load()
 	if t == nil {
-		c.requestTimes.CompareAndSwap(nil, new(Times))
+		c.requestTimes.CompareAndSwap(nil, new(requestTimes))
 		t = c.requestTimes.Load()
 	}
 	t.Begin(reply)
@@ -29,8 +29,8 @@ func (c *Conn) noteRequestTime(reply []byte) {
 
 // reportAnswerTime reports how long the client took, if m answers a request that is
 // timed.
-func (c *Conn) reportAnswerTime(t *Times, m *Msg) {
-	if !IsReply(m.Subject) {
+func (c *Conn) reportAnswerTime(t *requestTimes, m *Msg) {
+	if !isLatencyReply(m.Subject) {
 		return
 	}
 	began, found := t.End(m.Subject)

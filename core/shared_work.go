@@ -17,9 +17,9 @@ const alonePerHelper = time.Millisecond
 // comes back to them at the end.
 const waitingPerHelper = 4
 
-// Work is a batch of items that are done in any order, by one goroutine, its owner, and by helpers
+// sharedWork is a batch of items that are done in any order, by one goroutine, its owner, and by helpers
 // when it takes long. Do and Finish belong to the owner.
-type Work[T any] struct {
+type sharedWork[T any] struct {
 	do         func(T)
 	start      func(fn func())
 	help       func() // helpOut, bound once
@@ -34,16 +34,16 @@ type Work[T any] struct {
 	helpers int
 }
 
-// NewSharedWork returns work for which do is called with each item. Its helpers are goroutines that start
+// newSharedWork returns work for which do is called with each item. Its helpers are goroutines that start
 // starts, and there are fewer of them than processors.
-func NewSharedWork[T any](processors int, start func(fn func()), do func(T)) *Work[T] {
-	w := &Work[T]{do: do, start: start, processors: processors}
+func newSharedWork[T any](processors int, start func(fn func()), do func(T)) *sharedWork[T] {
+	w := &sharedWork[T]{do: do, start: start, processors: processors}
 	w.help = w.helpOut
 	return w
 }
 
 // Do does an item, or leaves it to a helper that has time for it.
-func (w *Work[T]) Do(item T) {
+func (w *sharedWork[T]) Do(item T) {
 	switch others := w.processors - 1; {
 	case w.alone.IsZero():
 		w.alone = time.Now()
@@ -57,7 +57,7 @@ func (w *Work[T]) Do(item T) {
 }
 
 // offer leaves an item to the helpers, and reports whether they have time for it.
-func (w *Work[T]) offer(item T) bool {
+func (w *sharedWork[T]) offer(item T) bool {
 	w.mu.Lock()
 	if len(w.waiting) >= w.most*waitingPerHelper {
 		w.mu.Unlock()
@@ -76,14 +76,14 @@ func (w *Work[T]) offer(item T) bool {
 }
 
 // helpOut does what waits until there is nothing.
-func (w *Work[T]) helpOut() {
+func (w *sharedWork[T]) helpOut() {
 	for item, ok := w.take(1); ok; item, ok = w.take(1) {
 		w.do(item)
 	}
 }
 
 // Finish does what no helper has begun. The next batch begins without helpers.
-func (w *Work[T]) Finish() {
+func (w *sharedWork[T]) Finish() {
 	if w.most > 0 {
 		for item, ok := w.take(0); ok; item, ok = w.take(0) {
 			w.do(item)
@@ -93,7 +93,7 @@ func (w *Work[T]) Finish() {
 }
 
 // take returns an item that waits. If there is none, as many helpers as leaving says are gone.
-func (w *Work[T]) take(leaving int) (item T, ok bool) {
+func (w *sharedWork[T]) take(leaving int) (item T, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last := len(w.waiting) - 1

@@ -8,15 +8,15 @@ import (
 )
 
 // advise publishes an event, if somebody listens; see advisory.Publish.
-func (e *Engine) advise(p *core.Publisher, acc *core.Account, subj, typ string, body func(events.Advisory) any) {
-	if err := events.Publish(p, acc, e.opts.Domain, subj, typ, body); err != nil {
+func (e *Engine) advise(p *core.Publisher, ca *core.Account, subj, typ string, body func(events.Advisory) any) {
+	if err := events.Publish(p, ca, e.opts.Domain, subj, typ, body); err != nil {
 		e.log.Errorf("JetStream event %s: %v", subj, err)
 	}
 }
 
 // audit publishes the call in the caller's account.
 func (r *request) audit(response []byte) {
-	r.engine.advise(r.publish, r.account, events.AdvisoryPrefix+"API", "advisory.v1.api_audit", func(ev events.Advisory) any {
+	r.engine.advise(r.publish, r.core, events.AdvisoryPrefix+"API", "advisory.v1.api_audit", func(ev events.Advisory) any {
 		client := r.info
 		if len(client) == 0 {
 			client = json.RawMessage(`{}`)
@@ -27,7 +27,7 @@ func (r *request) audit(response []byte) {
 
 // adviseStream publishes that a stream was created, deleted or modified.
 func (r *request) adviseStream(name, past, action string) {
-	r.engine.advise(r.publish, r.tenant.account, events.AdvisoryPrefix+"STREAM."+past+"."+name, "advisory.v1.stream_action", func(ev events.Advisory) any {
+	r.engine.advise(r.publish, r.account.core, events.AdvisoryPrefix+"STREAM."+past+"."+name, "advisory.v1.stream_action", func(ev events.Advisory) any {
 		return &events.StreamAdvisory{Advisory: ev, Stream: name, Action: action}
 	})
 }

@@ -11,23 +11,23 @@ import (
 // listAlternates returns a stream and its mirrors in the account, those in the caller's cluster first. It
 // returns nil for a stream without mirrors, and on a standalone server. [JC-16]
 func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
-	sh := r.engine.shared.Load()
-	if sh == nil {
+	ce := r.engine.cluster.Load()
+	if ce == nil {
 		return nil
 	}
-	var found []*meta.Listing
-	sh.streams.Each(r.tenant.name, func(name string, l *meta.Listing) bool {
-		if m := l.Settings.Mirror; name == stream || m != nil && m.Name == stream && m.External == nil {
-			found = append(found, l)
+	var found []*meta.Assignment
+	ce.assignments.Each(r.account.name, func(name string, a *meta.Assignment) bool {
+		if m := a.StreamConfig.Mirror; name == stream || m != nil && m.Name == stream && m.External == nil {
+			found = append(found, a)
 		}
 		return true
 	})
 	if len(found) < 2 {
 		return nil
 	}
-	st := sh.site.State()
-	for _, l := range found {
-		list = append(list, api.StreamAlternate{Name: l.Settings.Name, Domain: r.engine.opts.Domain, Cluster: sh.placer.ClusterOf(st, l.Members)})
+	st := ce.node.State()
+	for _, a := range found {
+		list = append(list, api.StreamAlternate{Name: a.StreamConfig.Name, Domain: r.engine.opts.Domain, Cluster: ce.placer.ClusterOf(st, a.Members)})
 	}
 	near := cmp.Or(api.ReadCaller(r.info).Cluster, r.engine.opts.ClusterName)
 	rank := func(a api.StreamAlternate) (n int) { // within a cluster the origin is first: it is the most current

@@ -14,12 +14,12 @@ import (
 )
 
 // createConsumer answers CONSUMER.CREATE and its older form. [J-31]
-func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
+func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	q, err := api.ParseConsumerCall(r.tokens, r.payload, r.engine.opts.Strict)
 	if err != nil {
 		return err
 	}
-	if q.Config.Replicas > 1 && r.engine.shared.Load() == nil {
+	if q.Config.Replicas > 1 && r.engine.cluster.Load() == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
 	token := 2
@@ -38,7 +38,7 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 	var made *consumer.Consumer
 	failed := s.LeadThen(func() {
 		had := s.Consumer(q.Name)
-		a.ConsumerInfo, err = r.tenant.createConsumer(s, q)
+		resp.ConsumerInfo, err = r.account.createConsumer(s, q)
 		if made = s.Consumer(q.Name); made == had {
 			made = nil
 		}
@@ -46,9 +46,9 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 			s.RequireCommit()
 		}
 	}, func() {
-		r.tenant.addCluster(s, a.ConsumerInfo)
+		r.account.addCluster(s, resp.ConsumerInfo)
 		if q.Config.DeliverSubject != "" || r.engine.opts.AwaitInterest == nil {
-			r.respond(a, err) // before the first delivery
+			r.respond(resp, err) // before the first delivery
 		}
 	})
 	if failed != nil {
@@ -61,10 +61,10 @@ func createConsumer(r *request, a *api.ConsumerResponse) *api.Error {
 }
 
 // createConsumer makes or updates a consumer, on the stream's goroutine.
-func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
+func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	cfg := &q.Config
 	feeding := prepareFeed(s, q)
-	env := t.consumerEnv(s)
+	env := acc.consumerEnv(s)
 	if old := s.Consumer(q.Name); old != nil {
 		env.Stays = old.Config().InactiveThreshold == 0
 	}
@@ -87,10 +87,10 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	if q.Action == api.UpdateOnly {
 		return nil, api.ErrConsumerDoesNotExist
 	}
-	if r := t.engine.reserve; s.Dir != "" && r.IsFull() && !r.Takes(newConsumerBytes) {
+	if r := acc.engine.reserve; s.Dir != "" && r.IsFull() && !r.Takes(newConsumerBytes) {
 		return nil, api.ErrInsufficientResources
 	}
-	if err := t.admitConsumer(s, q.Name, cfg); err != nil {
+	if err := acc.admitConsumer(s, q.Name, cfg); err != nil {
 		return nil, err
 	}
 	if q.Ephemeral {
@@ -103,23 +103,23 @@ func (t *tenant) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.Con
 	if err != nil {
 		return nil, api.ErrConsumerStoreFailed.With(err)
 	}
-	t.publishConsumerElected(s, c)
+	acc.publishConsumerElected(s, c)
 	c.Advise("CREATED", "create")
 	return c.Info(), nil
 }
 
 // consumerEnv returns the context in which the configurations of a stream's consumers are validated.
-func (t *tenant) consumerEnv(s *stream.Stream) api.ConsumerEnv {
+func (acc *account) consumerEnv(s *stream.Stream) api.ConsumerEnv {
 	return api.ConsumerEnv{
-		Stream: s.Config(), MaxAckPending: t.MaxAckPending(s.Config()), MaxBatch: t.engine.opts.Limits.MaxRequestBatch,
-		MaxSubject: t.engine.broker.MaxSubject(),
+		Stream: s.Config(), MaxAckPending: acc.MaxAckPending(s.Config()), MaxBatch: acc.engine.opts.Limits.MaxRequestBatch,
+		MaxSubject: acc.engine.broker.MaxSubject(),
 	}
 }
 
 // MaxAckPending implements Host.
-func (t *tenant) MaxAckPending(c *api.StreamConfig) int {
-	l, _ := t.limitsOf(c.Replicas)
-	server, account := t.engine.opts.Limits.MaxAckPending, l.MaxAckPending
+func (acc *account) MaxAckPending(c *api.StreamConfig) int {
+	l, _ := acc.limitsOf(c.Replicas)
+	server, account := acc.engine.opts.Limits.MaxAckPending, l.MaxAckPending
 	if server <= 0 || account > 0 && account < server {
 		return max(account, 0)
 	}
@@ -145,22 +145,22 @@ func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall)
 }
 
 // admitConsumer returns an error if the stream may not have this new consumer. [J-50]
-func (t *tenant) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
-	if !t.hasRoomForConsumer(s, cfg, s.NumVisible()) {
+func (acc *account) admitConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
+	if !acc.admitsAnotherConsumer(s, cfg, s.NumVisible()) {
 		return api.ErrMaximumConsumersLimit
 	}
 	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
 }
 
-// hasRoomForConsumer reports whether max_consumers allows a stream this consumer beside so many others.
-func (t *tenant) hasRoomForConsumer(s *stream.Stream, cfg *api.ConsumerConfig, others int) bool {
+// admitsAnotherConsumer reports whether max_consumers allows a stream this consumer beside so many others.
+func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerConfig, others int) bool {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
-		account, _ := t.limitsOf(s.Config().Replicas)
+		account, _ := acc.limitsOf(s.Config().Replicas)
 		limit = account.MaxConsumers
 	}
 	if limit <= 0 {
-		limit = t.engine.opts.Limits.DefaultMaxConsumers
+		limit = acc.engine.opts.Limits.DefaultMaxConsumers
 	}
 	return consumer.Copying(cfg) || limit <= 0 || others < limit
 }
@@ -209,19 +209,19 @@ func (r *request) consumerBy(run func(*stream.Stream, func()) error, fn func(s *
 }
 
 // consumerInfo answers CONSUMER.INFO.
-func consumerInfo(r *request, a *api.ConsumerResponse) *api.Error {
+func consumerInfo(r *request, resp *api.ConsumerResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
 	return r.consumerBy((*stream.Stream).Inspect, func(s *stream.Stream, c *consumer.Consumer) *api.Error {
-		a.ConsumerInfo = c.Info()
-		r.tenant.addCluster(s, a.ConsumerInfo)
+		resp.ConsumerInfo = c.Info()
+		r.account.addCluster(s, resp.ConsumerInfo)
 		return nil
 	})
 }
 
 // deleteConsumer answers CONSUMER.DELETE.
-func deleteConsumer(r *request, a *api.SuccessResponse) *api.Error {
+func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
@@ -229,7 +229,7 @@ func deleteConsumer(r *request, a *api.SuccessResponse) *api.Error {
 		if err := s.Delete(c); err != nil {
 			return api.ErrStreamGeneralError.With(err)
 		}
-		a.Success = true
+		resp.Success = true
 		return nil
 	})
 }
@@ -240,22 +240,22 @@ type pageRequest struct {
 }
 
 // consumerNames answers CONSUMER.NAMES.
-func consumerNames(r *request, a *api.ConsumerNamesResponse) *api.Error {
-	a.Consumers = []string{}
-	return r.consumers(&a.Paged, api.NamesPage, func(_ *stream.Stream, c *consumer.Consumer) { a.Consumers = append(a.Consumers, c.Name()) })
+func consumerNames(r *request, resp *api.ConsumerNamesResponse) *api.Error {
+	resp.Consumers = []string{}
+	return r.consumers(&resp.Paged, api.NamesPage, func(_ *stream.Stream, c *consumer.Consumer) { resp.Consumers = append(resp.Consumers, c.Name()) })
 }
 
 // consumerList answers CONSUMER.LIST. In a cluster an unknown stream has an empty list. [JC-21]
-func consumerList(r *request, a *api.ConsumerListResponse) *api.Error {
-	a.Consumers = []*api.ConsumerInfo{}
-	err := r.consumers(&a.Paged, api.ListPage, func(s *stream.Stream, c *consumer.Consumer) {
+func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
+	resp.Consumers = []*api.ConsumerInfo{}
+	err := r.consumers(&resp.Paged, api.ListPage, func(s *stream.Stream, c *consumer.Consumer) {
 		i := c.Info()
-		r.tenant.addCluster(s, i)
+		r.account.addCluster(s, i)
 		i.Config = c.Config()
-		a.Consumers = append(a.Consumers, i)
+		resp.Consumers = append(resp.Consumers, i)
 	})
-	if err == api.ErrStreamNotFound && r.engine.shared.Load() != nil {
-		a.Limit, err = api.ListPage, nil
+	if err == api.ErrStreamNotFound && r.engine.cluster.Load() != nil {
+		resp.Limit, err = api.ListPage, nil
 	}
 	return err
 }
@@ -284,7 +284,7 @@ func (r *request) consumers(page *api.Paged, size int, fn func(s *stream.Stream,
 }
 
 // pauseConsumer answers CONSUMER.PAUSE. [J-104]
-func pauseConsumer(r *request, a *api.PauseResponse) *api.Error {
+func pauseConsumer(r *request, resp *api.PauseResponse) *api.Error {
 	var q api.PauseRequest
 	if err := r.decodeOptional(&q); err != nil {
 		return err
@@ -293,9 +293,9 @@ func pauseConsumer(r *request, a *api.PauseResponse) *api.Error {
 		if err := c.SetPause(q.Until); err != nil {
 			return api.ErrConsumerStoreFailed.With(err)
 		}
-		a.Until = q.Until
-		if a.Paused = c.Paused(); a.Paused {
-			a.Remaining = time.Until(q.Until)
+		resp.Until = q.Until
+		if resp.Paused = c.Paused(); resp.Paused {
+			resp.Remaining = time.Until(q.Until)
 		}
 		return nil
 	})
@@ -323,7 +323,7 @@ func unpinConsumer(r *request, _ *api.SuccessResponse) *api.Error {
 }
 
 // resetConsumer answers CONSUMER.RESET. If the consumer does not exist, there is no reply.
-func resetConsumer(r *request, a *api.ConsumerResetResponse) *api.Error {
+func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 	var q api.ResetRequest
 	if !api.Empty(r.payload) {
 		if err := api.Decode(r.payload, &q, false); err != nil {
@@ -338,8 +338,8 @@ func resetConsumer(r *request, a *api.ConsumerResetResponse) *api.Error {
 		}
 		seq, err := resetTo(r, s, c, q.Seq)
 		if err == nil {
-			a.ConsumerInfo, a.ResetSeq = c.Info(), seq
-			r.tenant.addCluster(s, a.ConsumerInfo)
+			resp.ConsumerInfo, resp.ResetSeq = c.Info(), seq
+			r.account.addCluster(s, resp.ConsumerInfo)
 		}
 		return err
 	})

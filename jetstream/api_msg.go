@@ -11,7 +11,7 @@ import (
 )
 
 // getMsg answers STREAM.MSG.GET. [J-15]
-func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
+func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	r.quiet = true
 	var q api.MsgGetRequest
 	if err := r.decodeRequired(&q); err != nil {
@@ -37,15 +37,15 @@ func getMsg(r *request, a *api.MsgGetResponse) *api.Error {
 	if failed != nil {
 		return api.ErrNoMessageFound
 	}
-	a.Message = &api.StoredMsg{Subject: string(rec.Subject), Seq: rec.Seq, Data: rec.Payload, Time: clock.UnixTime(rec.Time)}
+	resp.Message = &api.StoredMsg{Subject: string(rec.Subject), Seq: rec.Seq, Data: rec.Payload, Time: clock.UnixTime(rec.Time)}
 	if !q.NoHeaders {
-		a.Message.Header = events.StripHeader(rec.Header)
+		resp.Message.Header = events.StripHeader(rec.Header)
 	}
 	return nil
 }
 
 // deleteMsg answers STREAM.MSG.DELETE. [jetstream-api.md 6.4]
-func deleteMsg(r *request, a *api.SuccessResponse) *api.Error {
+func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 	var q api.MsgDeleteRequest
 	if err := r.decodeRequired(&q); err != nil {
 		return err
@@ -64,6 +64,6 @@ func deleteMsg(r *request, a *api.SuccessResponse) *api.Error {
 		return api.ErrStreamMsgDeleteFailed.With(err)
 	}
 	r.noteWritten(s)
-	a.Success = refused == nil
+	resp.Success = refused == nil
 	return refused
 }

@@ -23,12 +23,12 @@ const maxRestores = 16
 var errTooManyRestores = fmt.Errorf("the account has %d restores running: wait for one to end", maxRestores)
 
 // restoreStream answers STREAM.RESTORE: the client sends the chunks. [J-121]
-func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
+func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	var q api.RestoreRequest
 	if err := r.decodeRequired(&q); err != nil {
 		return err
 	}
-	name, t := r.tokens[2], r.tenant
+	name, acc := r.tokens[2], r.account
 	if q.Config.Name == "" {
 		q.Config.Name = name
 	}
@@ -41,41 +41,41 @@ func restoreStream(r *request, a *api.RestoreResponse) *api.Error {
 	if done, err := r.placeStream(&q.Config); done {
 		return err
 	}
-	if t.findConfig(name) != nil || t.offlineReason(name) != "" {
+	if acc.findConfig(name) != nil || acc.offlineReason(name) != "" {
 		return api.ErrStreamNameExistRestoreFailed
 	}
-	if r.engine.shared.Load() == nil {
+	if r.engine.cluster.Load() == nil {
 		q.Config.Replicas = min(q.Config.Replicas, 1) // a cluster's backup, on a single server
 	}
-	rs := &restore{engine: r.engine, tenant: t, config: &q.Config, servers: r.Servers, client: r.info, start: time.Now().UTC()}
+	rs := &restore{engine: r.engine, account: acc, config: &q.Config, servers: r.Servers, client: r.info, start: time.Now().UTC()}
 	if err := rs.admit(rs.config); err != nil {
 		return err
 	}
 	if rs.config.Sealed {
 		rs.config.Seal()
 	}
-	if t.uploads.Add(1) > maxRestores {
-		t.uploads.Add(-1)
+	if acc.uploads.Add(1) > maxRestores {
+		acc.uploads.Add(-1)
 		return api.ErrStreamRestore.With(errTooManyRestores)
 	}
-	receiver, failed := backup.NewReceiver(t.account, name, t.quit)
+	receiver, failed := backup.NewReceiver(acc.core, name, acc.quit)
 	if failed != nil {
-		t.uploads.Add(-1)
+		acc.uploads.Add(-1)
 		return api.ErrRestoreSubscribeFailed.With(receiver.Subject(), failed)
 	}
 	rs.receiver = receiver
-	a.DeliverSubject = receiver.Subject()
-	r.engine.advise(r.publish, t.account, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
+	resp.DeliverSubject = receiver.Subject()
+	r.engine.advise(r.publish, acc.core, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
 		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: r.info}
 	})
-	r.after = func() { t.restores.Go("jetstream restore", rs.run) }
+	r.after = func() { acc.restores.Go("jetstream restore", rs.run) }
 	return nil
 }
 
 // restore makes a stream of an archive that a client sends.
 type restore struct {
 	engine   *Engine
-	tenant   *tenant
+	account  *account
 	config   *api.StreamConfig
 	servers  []string // that get a replica, this one first
 	receiver *backup.Receiver
@@ -88,20 +88,20 @@ type restore struct {
 func (rs *restore) run() {
 	p := rs.engine.broker.NewPublisher(core.KindJetStream)
 	rs.receiver.Publisher = p
-	a := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
-	err := rs.guard(func() error { return rs.build(&a.StreamInfo) })
-	rs.tenant.uploads.Add(-1)
+	resp := &api.StreamCreateResponse{Response: api.Response{Type: api.TypeOf("stream_create")}}
+	err := rs.guard(func() error { return rs.build(&resp.StreamInfo) })
+	rs.account.uploads.Add(-1)
 	rs.receiver.Close(err != nil)
 	if err != nil {
-		a.Error = api.ErrStreamRestore.With(err)
+		resp.Error = api.ErrStreamRestore.With(err)
 	} else if await := rs.engine.opts.AwaitInterest; await != nil {
-		await(rs.tenant.account) // or the client's first publish may meet "no responders"
+		await(rs.account.core) // or the client's first publish may meet "no responders"
 	}
-	body, jsonErr := json.Marshal(a)
+	body, jsonErr := json.Marshal(resp)
 	if jsonErr == nil {
 		rs.receiver.Answer(rs.written, body)
 	}
-	rs.engine.advise(p, rs.tenant.account, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
+	rs.engine.advise(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
 		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
 	})
 	p.EndBatch()
@@ -119,27 +119,27 @@ func (rs *restore) guard(part func() error) (err error) {
 // build creates the stream and fills in info, or leaves nothing behind. The client sets the pace,
 // so the account's other streams can be created and changed meanwhile.
 func (rs *restore) build(info *api.StreamInfo) error {
-	t, name := rs.tenant, rs.config.Name
-	if !t.reserveName(name) {
+	acc, name := rs.account, rs.config.Name
+	if !acc.reserveName(name) {
 		return api.ErrStreamNameExistRestoreFailed
 	}
 	defer func() {
-		t.change.Lock()
-		delete(t.restoring, name)
-		t.change.Unlock()
+		acc.change.Lock()
+		delete(acc.restoring, name)
+		acc.change.Unlock()
 	}()
 	rs.config.Stamp()
-	s, err := t.newStream(rs.config)
+	s, err := acc.newStream(rs.config)
 	if err != nil {
 		return err
 	}
 	if err := rs.markIncomplete(s); err != nil {
-		return errors.Join(err, t.discardStream(s))
+		return errors.Join(err, acc.discardStream(s))
 	}
 	if err := s.Open(rs.config); err != nil {
-		return errors.Join(err, t.discardStream(s))
+		return errors.Join(err, acc.discardStream(s))
 	}
-	limits := &restoreLimits{tenant: t, stream: s}
+	limits := &restoreLimits{account: acc, stream: s}
 	defer limits.release()
 	if err = rs.guard(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
 		err = limits.admitTotal()
@@ -156,17 +156,17 @@ func (rs *restore) build(info *api.StreamInfo) error {
 
 // commit makes a complete stream one of the account's, if that still has room for it.
 func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
-	t := rs.tenant
-	t.change.Lock()
-	defer t.change.Unlock()
+	acc := rs.account
+	acc.change.Lock()
+	defer acc.change.Unlock()
 	select {
-	case <-t.quit:
+	case <-acc.quit:
 		return errors.Join(backup.ErrStopped, rs.undo(s))
 	default:
 	}
 	err := rs.admit(new(*rs.config)) // the stream keeps its configuration as it is
 	if err == nil {
-		err = t.enlistNew(s, rs.config, rs.servers)
+		err = acc.assignNew(s, rs.config, rs.servers)
 	}
 	if err != nil {
 		return errors.Join(err, rs.undo(s))
@@ -184,10 +184,10 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 // admit checks the configuration as a create does. It is called before the upload and after it,
 // since other streams, and other limits, may have come in between.
 func (rs *restore) admit(c *api.StreamConfig) *api.Error {
-	if err := rs.tenant.admitNew(c, false); err != nil {
+	if err := rs.account.admitNew(c, false); err != nil {
 		return err
 	}
-	if rs.tenant.overlaps(c) {
+	if rs.account.overlaps(c) {
 		return api.ErrStreamSubjectOverlap
 	}
 	return nil
@@ -196,12 +196,12 @@ func (rs *restore) admit(c *api.StreamConfig) *api.Error {
 // awaitReplicas waits a moment for the other replicas, so that the account's next restore finds
 // their bytes counted.
 func (rs *restore) awaitReplicas() {
-	t := rs.tenant
-	if l, _ := t.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
+	acc := rs.account
+	if l, _ := acc.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
 		return
 	}
-	for deadline := time.Now().Add(rpc.Timeout); time.Now().Before(deadline) && t.pause(restorePoll); {
-		if s, l := t.stream(rs.config.Name), t.listing(rs.config.Name); s != nil && l != nil && l.Settings != nil && l.Group != "" && !t.isMoving(s, l) {
+	for deadline := time.Now().Add(rpc.Timeout); time.Now().Before(deadline) && acc.pause(restorePoll); {
+		if s, a := acc.stream(rs.config.Name), acc.assignment(rs.config.Name); s != nil && a != nil && a.StreamConfig != nil && a.Group != "" && !acc.isMoving(s, a) {
 			return
 		}
 	}
@@ -209,16 +209,16 @@ func (rs *restore) awaitReplicas() {
 
 // reserveName keeps a name for a stream that is being restored, and reports whether it
 // was free.
-func (t *tenant) reserveName(name string) bool {
-	t.change.Lock()
-	defer t.change.Unlock()
-	if t.restoring[name] || t.stream(name) != nil || t.offlineReason(name) != "" {
+func (acc *account) reserveName(name string) bool {
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	if acc.restoring[name] || acc.stream(name) != nil || acc.offlineReason(name) != "" {
 		return false
 	}
-	if t.restoring == nil {
-		t.restoring = make(map[string]bool)
+	if acc.restoring == nil {
+		acc.restoring = make(map[string]bool)
 	}
-	t.restoring[name] = true
+	acc.restoring[name] = true
 	return true
 }
 
@@ -229,9 +229,9 @@ func (rs *restore) undo(s *stream.Stream) error {
 		s.RemoveConsumer(c, false)
 	}
 	if err := s.Messages.Close(); err != nil {
-		rs.engine.log.Debugf("JetStream close '%s > %s': %v", rs.tenant.name, s.Name, err)
+		rs.engine.log.Debugf("JetStream close '%s > %s': %v", rs.account.name, s.Name, err)
 	}
-	return rs.tenant.discardStream(s)
+	return rs.account.discardStream(s)
 }
 
 // markIncomplete notes on disk that the stream is not complete: after a crash it is removed.
@@ -244,23 +244,23 @@ func (rs *restore) markIncomplete(s *stream.Stream) error {
 
 // serve saves and starts a stream that has all its messages. t.change is held.
 func (rs *restore) serve(s *stream.Stream) error {
-	t := rs.tenant
+	acc := rs.account
 	if err := s.Save(rs.config); err != nil {
 		return errors.Join(err, rs.undo(s))
 	}
 	if s.Dir != "" {
 		if err := metafile.Remove(rs.engine.opts.FS, s.Dir, layout.RestoringFile); err != nil {
-			rs.engine.log.Warnf("JetStream stream '%s > %s': %v", t.name, s.Name, err)
+			rs.engine.log.Warnf("JetStream stream '%s > %s': %v", acc.name, s.Name, err)
 		}
 	}
 	s.Start()
 	if err := s.Serve(); err != nil {
 		return err
 	}
-	t.registerStream(s)
+	acc.registerStream(s)
 	if err := s.Call(s.Resume); err != nil {
 		return err
 	}
-	s.CopyOrigins()
+	s.StartSources()
 	return nil
 }

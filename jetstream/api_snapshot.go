@@ -14,7 +14,7 @@ import (
 )
 
 // snapshotStream answers STREAM.SNAPSHOT, and then sends the archive. [J-120]
-func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
+func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	var q api.SnapshotRequest
 	if err := r.decodeRequired(&q); err != nil {
 		return err
@@ -30,7 +30,7 @@ func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
 	failed := s.Call(func() {
 		shown := s.ShownState(nil, nil)
 		sn.contents = backup.Contents{Shown: &shown, State: s.Messages.State(), Messages: s.Messages}
-		a.Config, a.State = s.Config().Shown(), &shown
+		resp.Config, resp.State = s.Config().Shown(), &shown
 		if q.NoConsumers {
 			return
 		}
@@ -41,8 +41,8 @@ func snapshotStream(r *request, a *api.SnapshotResponse) *api.Error {
 	if failed != nil {
 		return api.ErrStreamSnapshot.With(failed)
 	}
-	r.engine.advise(r.publish, r.tenant.account, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: a.State, Client: r.info}
+	r.engine.advise(r.publish, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: r.info}
 	})
 	r.after = func() { r.engine.broker.Go("jetstream snapshot", sn.run) }
 	return nil
@@ -77,13 +77,13 @@ func (sn *snapshot) write() error {
 
 // run sends the archive and publishes the completion advisory.
 func (sn *snapshot) run() {
-	s, acc := sn.stream, sn.stream.Env.Account
+	s, ca := sn.stream, sn.stream.Env.Account
 	p := s.Env.Broker.NewPublisher(core.KindJetStream)
-	err := sn.sender.Send(p, acc, func() (err error) {
+	err := sn.sender.Send(p, ca, func() (err error) {
 		failed := p.Guard("a snapshot of", s.Name, func() { err = sn.write() })
 		return cmp.Or(failed, err)
 	})
-	sn.engine.advise(p, acc, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {
+	sn.engine.advise(p, ca, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {
 		e := &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
 		if err != nil {
 			e.Error = err.Error()

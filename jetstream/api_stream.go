@@ -13,17 +13,17 @@ import (
 )
 
 // env returns the context in which stream configurations are validated.
-func (t *tenant) env(replicas int) *api.StreamEnv {
-	account, _ := t.limitsOf(replicas)
-	limit := t.engine.opts.Limits.Duplicates
+func (acc *account) env(replicas int) *api.StreamEnv {
+	account, _ := acc.limitsOf(replicas)
+	limit := acc.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
-		Account: account, MaxDuplicate: limit, MaxPayload: t.engine.opts.MaxPayload, MaxSubject: t.engine.broker.MaxSubject(),
-		Origin: t.findConfig,
+		Account: account, MaxDuplicate: limit, MaxPayload: acc.engine.opts.MaxPayload, MaxSubject: acc.engine.broker.MaxSubject(),
+		Origin: acc.findConfig,
 	}
 }
 
 // createStream answers STREAM.CREATE. [J-11]
-func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
+func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	var q api.StreamRequest
 	if err := r.decode(&q); err != nil {
 		return err
@@ -34,7 +34,7 @@ func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	case api.HasPathSeparator(t):
 		return api.ErrStreamNameContainsPathSeparators
 	}
-	t := r.tenant
+	acc := r.account
 	if q.Sealed {
 		return api.ErrStreamInvalidConfig.With("stream configuration for create can not be sealed")
 	}
@@ -44,7 +44,7 @@ func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	if done, err := r.placeStream(&q.StreamConfig); done {
 		return err
 	}
-	s, made, err := t.findOrAddStream(&q, r.Servers)
+	s, made, err := acc.findOrAddStream(&q, r.Servers)
 	if err != nil {
 		return err
 	}
@@ -52,45 +52,45 @@ func createStream(r *request, a *api.StreamCreateResponse) *api.Error {
 		defer r.adviseStream(q.Name, "CREATED", "create") // which the stream itself may store
 	}
 	// Not under change: the other servers need theirs to make a copy, and may be creating streams too.
-	if m := t.member(s); m != nil && !t.awaitServed(m) {
-		return api.ErrStreamCreate.With(errUnanswered)
+	if rep := acc.replica(s); rep != nil && !acc.awaitServed(rep) {
+		return api.ErrStreamCreate.With(errNoResponse)
 	}
-	a.DidCreate = true
+	resp.DidCreate = true
 	r.noteWritten(s)
-	if r.engine.shared.Load() != nil {
-		a.Cluster = t.clusterInfo(s)
+	if r.engine.cluster.Load() != nil {
+		resp.Cluster = acc.clusterInfo(s)
 	}
-	s.DescribeOrigins(&a.StreamInfo) // clients check their request against it
-	return s.Describe(&a.StreamInfo, nil, nil)
+	s.DescribeSources(&resp.StreamInfo) // clients check their request against it
+	return s.Describe(&resp.StreamInfo, nil, nil)
 }
 
 // findOrAddStream returns the stream that a request describes, and whether it was made for it.
-func (t *tenant) findOrAddStream(q *api.StreamRequest, servers []string) (s *stream.Stream, made bool, err *api.Error) {
-	t.change.Lock()
-	defer t.change.Unlock()
-	if s = t.stream(q.Name); s == nil {
-		if why := t.offlineReason(q.Name); why != "" {
+func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string) (s *stream.Stream, made bool, err *api.Error) {
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	if s = acc.stream(q.Name); s == nil {
+		if why := acc.offlineReason(q.Name); why != "" {
 			return nil, false, api.ErrStreamOfflineReason.With(why)
 		}
-		if t.unconfirmed(q.Name) != nil {
+		if acc.unconfirmed(q.Name) != nil {
 			return nil, false, api.ErrClusterNotAvail
 		}
-		if t.restoring[q.Name] {
+		if acc.restoring[q.Name] {
 			return nil, false, api.ErrStreamNameExist
 		}
-		err = t.admitNew(&q.StreamConfig, q.Pedantic)
+		err = acc.admitNew(&q.StreamConfig, q.Pedantic)
 	} else {
-		err = q.Prepare(t.env(q.Replicas), q.Pedantic)
+		err = q.Prepare(acc.env(q.Replicas), q.Pedantic)
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	if q.Replicas > 1 && t.engine.shared.Load() == nil {
+	if q.Replicas > 1 && acc.engine.cluster.Load() == nil {
 		return nil, false, api.ErrStreamReplicasNotSupported
 	}
 	q.Stamp()
 	if s == nil {
-		s, err = t.addStream(&q.StreamConfig, servers)
+		s, err = acc.addStream(&q.StreamConfig, servers)
 		return s, true, err
 	}
 	if !s.Config().Equal(&q.StreamConfig) {
@@ -101,25 +101,25 @@ func (t *tenant) findOrAddStream(q *api.StreamRequest, servers []string) (s *str
 
 // admitNew fills in the defaults of a stream that is created or restored, and returns an error if
 // its configuration is invalid or the account or the server has no room for it.
-func (t *tenant) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
-	if err := cmp.Or(t.admitToAccount(c), t.admitToServer(c, &api.StreamConfig{})); err != nil {
+func (acc *account) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
+	if err := cmp.Or(acc.admitToAccount(c), acc.admitToServer(c, &api.StreamConfig{})); err != nil {
 		return err
 	}
-	return c.Prepare(t.env(c.Replicas), pedantic)
+	return c.Prepare(acc.env(c.Replicas), pedantic)
 }
 
-// admitListed is admitToAccount on the meta leader, which lists one stream at a time. The servers
+// admitAssigned is admitToAccount on the meta leader, which lists one stream at a time. The servers
 // that create streams at the same moment do not know of each other's.
-func (e *Engine) admitListed(account string, c *api.StreamConfig) *api.Error {
-	if t := e.tenant(account); t != nil {
-		return t.admitToAccount(c)
+func (e *Engine) admitAssigned(account string, c *api.StreamConfig) *api.Error {
+	if acc := e.account(account); acc != nil {
+		return acc.admitToAccount(c)
 	}
 	return nil
 }
 
 // admitToAccount returns an error if the account has no room for another stream.
-func (t *tenant) admitToAccount(c *api.StreamConfig) *api.Error {
-	l, streams, err := t.tier(c.Replicas)
+func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
+	l, streams, err := acc.tier(c.Replicas)
 	if err != nil {
 		return err
 	}
@@ -134,21 +134,21 @@ func (t *tenant) admitToAccount(c *api.StreamConfig) *api.Error {
 		one.MaxBytes = 1
 		c = &one
 	}
-	return t.admitReservation(c, &api.StreamConfig{})
+	return acc.admitReservation(c, &api.StreamConfig{})
 }
 
 // admitBytes returns an error if a stream's reservation may not change from old to c.
-func (t *tenant) admitBytes(c, old *api.StreamConfig) *api.Error {
-	return cmp.Or(t.admitReservation(c, old), t.admitToServer(c, old))
+func (acc *account) admitBytes(c, old *api.StreamConfig) *api.Error {
+	return cmp.Or(acc.admitReservation(c, old), acc.admitToServer(c, old))
 }
 
 // admitReservation is the account's part of admitBytes. Each replica counts against the account,
 // unless its limits are tiered. [JC-60] [JC-65]
-func (t *tenant) admitReservation(c, old *api.StreamConfig) *api.Error {
+func (acc *account) admitReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
-	by := t.accounting()
+	by := acc.accounting()
 	more := by.Reserved(c) - by.Reserved(old)
-	l, streams, err := t.tier(c.Replicas)
+	l, streams, err := acc.tier(c.Replicas)
 	if old.Name != "" && !by.Together(c, old) && err == nil { // it comes from another tier
 		if more = by.Reserved(c); l.MaxStreams > 0 && streams >= l.MaxStreams {
 			return api.ErrMaximumStreamsLimit
@@ -161,33 +161,33 @@ func (t *tenant) admitReservation(c, old *api.StreamConfig) *api.Error {
 	if limit < 0 {
 		return nil
 	}
-	t.eachConfig(func(other *api.StreamConfig) bool {
+	acc.eachConfig(func(other *api.StreamConfig) bool {
 		if other.Storage == kind && by.Together(c, other) {
 			more = addBytes(more, by.Reserved(other))
 		}
 		return true
 	})
 	if more > limit {
-		return errNoRoom(kind)
+		return errNoSpace(kind)
 	}
 	return nil
 }
 
 // admitToServer is the server's part of admitBytes.
-func (t *tenant) admitToServer(c, old *api.StreamConfig) *api.Error {
+func (acc *account) admitToServer(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
-	kind, limit := api.FileStorage, t.engine.Capacity().MaxStore
+	kind, limit := api.FileStorage, acc.engine.Capacity().MaxStore
 	if c.Storage == api.MemoryStorage {
-		kind, limit = api.MemoryStorage, t.engine.Capacity().MaxMemory
+		kind, limit = api.MemoryStorage, acc.engine.Capacity().MaxMemory
 	}
 	if here <= 0 || limit <= 0 {
 		return nil
 	}
-	for _, other := range t.engine.tenantList() {
+	for _, other := range acc.engine.accountList() {
 		here = addBytes(here, other.reservedHere(kind))
 	}
 	if here > limit {
-		return errNoRoom(kind)
+		return errNoSpace(kind)
 	}
 	return nil
 }
@@ -195,8 +195,8 @@ func (t *tenant) admitToServer(c, old *api.StreamConfig) *api.Error {
 // addBytes returns a+b, or the largest number if that overflows. b is not negative.
 func addBytes(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
 
-// errNoRoom returns the error for a reservation that does not fit.
-func errNoRoom(kind api.Storage) *api.Error {
+// errNoSpace returns the error for a reservation that does not fit.
+func errNoSpace(kind api.Storage) *api.Error {
 	if kind == api.MemoryStorage {
 		return api.ErrMemoryResourcesExceeded
 	}
@@ -204,8 +204,8 @@ func errNoRoom(kind api.Storage) *api.Error {
 }
 
 // overlaps reports whether another stream's subjects overlap those of c.
-func (t *tenant) overlaps(c *api.StreamConfig) (yes bool) {
-	t.eachConfig(func(other *api.StreamConfig) bool {
+func (acc *account) overlaps(c *api.StreamConfig) (yes bool) {
+	acc.eachConfig(func(other *api.StreamConfig) bool {
 		yes = other.Name != c.Name && other.Overlap(c)
 		return !yes
 	})
@@ -214,27 +214,27 @@ func (t *tenant) overlaps(c *api.StreamConfig) (yes bool) {
 
 // addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that
 // get a copy. [J-63]
-func (t *tenant) addStream(c *api.StreamConfig, servers []string) (*stream.Stream, *api.Error) {
-	if t.overlaps(c) {
+func (acc *account) addStream(c *api.StreamConfig, servers []string) (*stream.Stream, *api.Error) {
+	if acc.overlaps(c) {
 		return nil, api.ErrStreamSubjectOverlap
 	}
-	s, err := t.newStream(c)
+	s, err := acc.newStream(c)
 	if err != nil {
 		return nil, api.ErrStreamCreate.With(err)
 	}
-	s.Copied = c.Replicas > 1
+	s.Replicated = c.Replicas > 1
 	if err = s.Save(c); err == nil {
 		err = s.Open(c)
 	}
 	if err != nil {
-		return nil, api.ErrStreamCreate.With(errors.Join(err, t.discardStream(s)))
+		return nil, api.ErrStreamCreate.With(errors.Join(err, acc.discardStream(s)))
 	}
 	if c.Replicas > 1 {
-		return s, t.addCopies(s, c, servers)
+		return s, acc.addReplicas(s, c, servers)
 	}
-	if err := t.enlistNew(s, c, nil); err != nil {
-		if lost := errors.Join(s.Messages.Close(), t.discardStream(s)); lost != nil {
-			t.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", t.name, s.Name, lost)
+	if err := acc.assignNew(s, c, nil); err != nil {
+		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
+			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
 		}
 		return nil, err
 	}
@@ -242,38 +242,38 @@ func (t *tenant) addStream(c *api.StreamConfig, servers []string) (*stream.Strea
 	if err := s.Serve(); err != nil {
 		return nil, api.ErrStreamCreate.With(err)
 	}
-	t.registerStream(s)
-	s.CopyOrigins()
+	acc.registerStream(s)
+	s.StartSources()
 	return s, nil
 }
 
-// enlistNew records a stream that is created or restored in the meta group, whose leader checks the
+// assignNew records a stream that is created or restored in the meta group, whose leader checks the
 // account's limits once more. With several servers it then grows to those replicas.
-func (t *tenant) enlistNew(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
-	if t.engine.shared.Load() == nil {
+func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
+	if acc.engine.cluster.Load() == nil {
 		return nil
 	}
-	here := &meta.Listing{Stream: &meta.Stream{ID: identity(s), Members: []string{t.engine.opts.ServerName}, Created: s.Created}}
+	here := &meta.Assignment{Record: &meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
 	from := &meta.Origin{Members: here.Members, Placement: c.Placement}
 	if len(servers) <= 1 {
 		servers, from = here.Members, nil
 	}
-	err := t.enlistOn(s, here, c, servers, from)
-	t.noteAbandoned(s, err)
+	err := acc.assignTo(s, here, c, servers, from)
+	acc.noteAbandoned(s, err)
 	return err
 }
 
 // updateStream answers STREAM.UPDATE. Like the reference, it checks last that the names in the
 // subject and the body match. [J-12]
-func updateStream(r *request, a *api.StreamCreateResponse) *api.Error {
+func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	var q api.StreamRequest
 	if err := r.decode(&q); err != nil {
 		return err
 	}
-	t := r.tenant
-	t.change.Lock()
-	defer t.change.Unlock()
-	if err := q.Prepare(t.env(q.Replicas), q.Pedantic); err != nil {
+	acc := r.account
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	if err := q.Prepare(acc.env(q.Replicas), q.Pedantic); err != nil {
 		return err
 	}
 	if q.Name != r.tokens[2] {
@@ -283,24 +283,24 @@ func updateStream(r *request, a *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if err := t.retryOnDisk(&s, func() *api.Error { return t.changeStream(s, &q.StreamConfig) }); err != nil {
+	if err := acc.retryOnDisk(&s, func() *api.Error { return acc.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err
 	}
 	r.noteWritten(s) // lower limits remove messages
-	err = s.Describe(&a.StreamInfo, nil, nil)
+	err = s.Describe(&resp.StreamInfo, nil, nil)
 	r.adviseStream(s.Name, "UPDATED", "modify")
-	s.DescribeOrigins(&a.StreamInfo)
-	a.Domain = r.engine.opts.Domain
-	if r.engine.shared.Load() != nil {
-		a.Cluster = t.clusterInfo(s)
+	s.DescribeSources(&resp.StreamInfo)
+	resp.Domain = r.engine.opts.Domain
+	if r.engine.cluster.Load() != nil {
+		resp.Cluster = acc.clusterInfo(s)
 	}
 	return err
 }
 
 // changeStream replaces the configuration of a stream.
-func (t *tenant) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Error {
+func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	old := s.Config()
-	if next.Replicas > 1 && t.engine.shared.Load() == nil {
+	if next.Replicas > 1 && acc.engine.cluster.Load() == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
 	if err := api.CheckUpdate(old, next); err != nil {
@@ -311,20 +311,20 @@ func (t *tenant) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Err
 		next.Seal()
 	}
 	next.Stamp()
-	if t.overlaps(next) {
+	if acc.overlaps(next) {
 		return api.ErrStreamSubjectOverlap
 	}
-	if err := t.admitBytes(next, old); err != nil {
+	if err := acc.admitBytes(next, old); err != nil {
 		return err
 	}
-	if l, _ := t.limitsOf(next.Replicas); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
+	if l, _ := acc.limitsOf(next.Replicas); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
 		return api.ErrMaximumConsumersLimit
 	}
-	if err := t.enlistMoved(s, next); err != nil {
+	if err := acc.assignMoved(s, next); err != nil {
 		return err
 	}
-	err := s.ForgetOrigins(next)
-	if err == nil && t.member(s) == nil { // replicas save it once it is agreed on
+	err := s.ForgetSources(next)
+	if err == nil && acc.replica(s) == nil { // replicas save it once it is agreed on
 		err = s.Save(next)
 	}
 	if err != nil {
@@ -335,15 +335,15 @@ func (t *tenant) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Err
 		return api.ErrStreamUpdate.With(err)
 	}
 	if failed != nil {
-		if err := t.enlist(s, old); err != nil {
-			t.engine.log.Warnf("JetStream stream '%s > %s' differs from its entry in the list of streams: %v", t.name, s.Name, err)
+		if err := acc.assign(s, old); err != nil {
+			acc.engine.log.Warnf("JetStream stream '%s > %s' differs from its entry in the list of streams: %v", acc.name, s.Name, err)
 		}
-		if err := s.Save(old); t.member(s) == nil && err != nil {
+		if err := s.Save(old); acc.replica(s) == nil && err != nil {
 			return api.ErrStreamUpdate.With(err)
 		}
 		return failed
 	}
-	if t.member(s) == nil {
+	if acc.replica(s) == nil {
 		err = s.Resubscribe()
 	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil { // between two leaders there are none
 		err = gone
@@ -351,67 +351,67 @@ func (t *tenant) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Err
 	if err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
-	s.CopyOrigins()
+	s.StartSources()
 	return nil
 }
 
 // deleteStream answers STREAM.DELETE. [J-14] [J-48]
-func deleteStream(r *request, a *api.SuccessResponse) *api.Error {
+func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
 	if done, err := r.deleteUnreachable(r.tokens[2]); done {
-		a.Success = err == nil
+		resp.Success = err == nil
 		return err
 	}
-	t := r.tenant
-	t.change.Lock() // a stream that begins or ends its group is closed for a moment
-	defer t.change.Unlock()
+	acc := r.account
+	acc.change.Lock() // a stream that begins or ends its group is closed for a moment
+	defer acc.change.Unlock()
 	s, err := r.stream(2)
 	if err != nil {
 		return err
 	}
-	if sh := r.engine.shared.Load(); sh != nil {
-		if err := sh.list.Unlist(t.name, s.Name, identity(s), r.reply); err != nil {
+	if ce := r.engine.cluster.Load(); ce != nil {
+		if err := ce.registrar.Unassign(acc.name, s.Name, identity(s), r.reply); err != nil {
 			return err
 		}
 	}
-	if err := t.removeStream(s); err != nil {
+	if err := acc.removeStream(s); err != nil {
 		return api.ErrStreamDelete.With(err)
 	}
 	r.noteDeleted(s.Name, s.Created)
 	r.adviseStream(s.Name, "DELETED", "delete")
-	a.Success = true
+	resp.Success = true
 	return nil
 }
 
 // removeStream ends a stream and deletes all of it.
-func (t *tenant) removeStream(s *stream.Stream) error {
-	if m := t.member(s); m == nil || m.Leadership().Leads {
-		s.StopOrigins()
+func (acc *account) removeStream(s *stream.Stream) error {
+	if rep := acc.replica(s); rep == nil || rep.Leadership().Leads {
+		s.StopSources()
 		s.StopServing()
 		if err := s.Call(s.DeleteConsumers); errors.Is(err, stream.ErrStreamGone) {
 			return err // disk errors do not matter: the files are removed anyway
 		}
 	}
-	t.leaveGroup(s, true)
+	acc.leaveGroup(s, true)
 	s.StopServing()
 	s.Stop()
 	s.ReturnQuota()
-	t.mu.Lock()
-	delete(t.streams, s.Name)
-	t.mu.Unlock()
+	acc.mu.Lock()
+	delete(acc.streams, s.Name)
+	acc.mu.Unlock()
 	if s.Dir == "" {
 		return s.Messages.Close()
 	}
 	if err := s.Messages.Close(); err != nil {
-		t.engine.log.Warnf("JetStream close '%s > %s': %v", t.name, s.Name, err)
+		acc.engine.log.Warnf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
 	}
-	return t.discardStream(s)
+	return acc.discardStream(s)
 }
 
 // purgeStream answers STREAM.PURGE. [J-14] [jetstream-api.md 6.3]
-func purgeStream(r *request, a *api.PurgeResponse) *api.Error {
+func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	var q api.PurgeRequest
 	if err := r.decodeOptional(&q); err != nil {
 		return err
@@ -436,6 +436,6 @@ func purgeStream(r *request, a *api.PurgeResponse) *api.Error {
 		return api.ErrStreamPurgeFailed.With(failed)
 	}
 	r.noteWritten(s)
-	a.Success, a.Purged = true, purged
+	resp.Success, resp.Purged = true, purged
 	return nil
 }

@@ -12,7 +12,7 @@ func (r *request) findNames() (names []string, offset int, err *api.Error) {
 	if err := r.decodeOptional(&q); err != nil {
 		return nil, 0, err
 	}
-	r.tenant.eachConfig(func(c *api.StreamConfig) bool {
+	r.account.eachConfig(func(c *api.StreamConfig) bool {
 		if c.Captures(q.Subject) {
 			names = append(names, c.Name)
 		}
@@ -23,43 +23,43 @@ func (r *request) findNames() (names []string, offset int, err *api.Error) {
 }
 
 // streamNames answers STREAM.NAMES. [J-6]
-func streamNames(r *request, a *api.StreamNamesResponse) *api.Error {
+func streamNames(r *request, resp *api.StreamNamesResponse) *api.Error {
 	all, offset, err := r.findNames()
 	if err != nil {
 		return err
 	}
-	from, to := a.Cut(len(all), offset, api.NamesPage)
+	from, to := resp.Cut(len(all), offset, api.NamesPage)
 	if from < to { // an empty page is null [J-6]
-		a.Streams = all[from:to]
+		resp.Streams = all[from:to]
 	}
 	return nil
 }
 
 // streamList answers STREAM.LIST.
-func streamList(r *request, a *api.StreamListResponse) *api.Error {
+func streamList(r *request, resp *api.StreamListResponse) *api.Error {
 	all, offset, err := r.findNames()
 	if err != nil {
 		return err
 	}
-	from, to := a.Cut(len(all), offset, api.ListPage)
-	a.Streams = []*api.StreamInfo{}
-	list, missing := r.tenant.listAll(all[from:to])
-	a.Streams, a.Missing = append(a.Streams, list...), missing
-	r.tenant.mu.RLock()
-	defer r.tenant.mu.RUnlock()
-	for name, why := range r.tenant.offline {
-		if a.Offline == nil {
-			a.Offline = make(map[string]string)
+	from, to := resp.Cut(len(all), offset, api.ListPage)
+	resp.Streams = []*api.StreamInfo{}
+	list, missing := r.account.listAll(all[from:to])
+	resp.Streams, resp.Missing = append(resp.Streams, list...), missing
+	r.account.mu.RLock()
+	defer r.account.mu.RUnlock()
+	for name, why := range r.account.offline {
+		if resp.Offline == nil {
+			resp.Offline = make(map[string]string)
 		}
-		a.Offline[name] = why
-		a.Missing = append(a.Missing, name)
+		resp.Offline[name] = why
+		resp.Missing = append(resp.Missing, name)
 	}
-	slices.Sort(a.Missing)
+	slices.Sort(resp.Missing)
 	return nil
 }
 
 // streamInfo answers STREAM.INFO. [J-13]
-func streamInfo(r *request, a *api.StreamInfoResponse) *api.Error {
+func streamInfo(r *request, resp *api.StreamInfoResponse) *api.Error {
 	var q api.StreamInfoRequest
 	if err := r.decodeOptional(&q); err != nil {
 		return err
@@ -68,13 +68,13 @@ func streamInfo(r *request, a *api.StreamInfoResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if err := s.Describe(&a.StreamInfo, &q, &a.Paged); err != nil {
+	if err := s.Describe(&resp.StreamInfo, &q, &resp.Paged); err != nil {
 		return err
 	}
-	s.DescribeOrigins(&a.StreamInfo)
-	a.State.Consumers += r.tenant.member(s).NumFollowing()
-	a.Sync = s.SyncInfo()
-	a.Cluster = r.tenant.clusterInfo(s)
-	a.Domain, a.Alternates = r.engine.opts.Domain, r.listAlternates(s.Name)
+	s.DescribeSources(&resp.StreamInfo)
+	resp.State.Consumers += r.account.replica(s).NumFollowing()
+	resp.Sync = s.SyncInfo()
+	resp.Cluster = r.account.clusterInfo(s)
+	resp.Domain, resp.Alternates = r.engine.opts.Domain, r.listAlternates(s.Name)
 	return nil
 }

@@ -14,18 +14,18 @@ const busiestConsumers = 3
 
 // backlog is the outstanding work of a stream's consumers.
 type backlog struct {
-	tenant  *tenant
+	account *account
 	stream  *stream.Stream
 	waiting uint64 // messages to deliver or to acknowledge
 }
 
 // addBusiest adds the streams with the largest backlogs to a page. The others are left out: there
 // may be thousands, and the page is polled every few seconds.
-func addBusiest(p *api.Jsz, tenants []*tenant, most int) {
+func addBusiest(p *api.Jsz, tenants []*account, most int) {
 	var all []backlog
-	for _, t := range tenants {
-		for _, s := range t.list() {
-			b := backlog{tenant: t, stream: s}
+	for _, acc := range tenants {
+		for _, s := range acc.list() {
+			b := backlog{account: acc, stream: s}
 			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.waiting = s.Backlog() }) != nil {
 				continue // it is gone
 			}
@@ -33,12 +33,12 @@ func addBusiest(p *api.Jsz, tenants []*tenant, most int) {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b backlog) int { return cmp.Compare(b.waiting, a.waiting) })
-	details := make(map[*tenant]*api.AccountDetail)
+	details := make(map[*account]*api.AccountDetail)
 	for _, b := range all[:min(most, len(all))] {
-		d := details[b.tenant]
+		d := details[b.account]
 		if d == nil {
-			d = b.tenant.detail(api.JszOptions{})
-			details[b.tenant], p.Details = d, append(p.Details, d)
+			d = b.account.detail(api.JszOptions{})
+			details[b.account], p.Details = d, append(p.Details, d)
 		}
 		if sd := b.describe(); sd != nil {
 			d.Streams = append(d.Streams, sd)
@@ -48,7 +48,7 @@ func addBusiest(p *api.Jsz, tenants []*tenant, most int) {
 
 // describe returns the stream with its busiest consumers, nil if it is gone.
 func (b *backlog) describe() *api.StreamDetail {
-	d := b.tenant.streamDetail(b.stream, api.JszOptions{})
+	d := b.account.streamDetail(b.stream, api.JszOptions{})
 	if d == nil || b.stream.Inspect(func() {
 		list := b.stream.VisibleConsumers()
 		slices.SortStableFunc(list, func(x, y *consumer.Consumer) int { return cmp.Compare(y.Backlog(), x.Backlog()) })

@@ -27,7 +27,7 @@ func TestCounterKeepsItsSources(t *testing.T) {
 		t.Helper()
 		b.await(t, "T", func(i *api.StreamInfo) bool { return i.State.Messages == messages })
 		var rec store.Record
-		must(t, b.engine.tenant("APP").stream("T").Messages.LastFor("t", 0, &rec))
+		must(t, b.engine.account("APP").stream("T").Messages.LastFor("t", 0, &rec))
 		var got struct {
 			Value string `json:"val"`
 		}

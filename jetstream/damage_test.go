@@ -52,7 +52,7 @@ func asBefore(disk *vfs.Mem) error {
 	}
 	defer b.stop()
 	if len(b.engine.Health("", "", "")) > 0 {
-		if err := b.call("STREAM.DELETE.S", nil, nil); err == nil && b.engine.tenant("APP").offlineReason("S") != "" {
+		if err := b.call("STREAM.DELETE.S", nil, nil); err == nil && b.engine.account("APP").offlineReason("S") != "" {
 			return fmt.Errorf("a stream that is offline can be deleted")
 		}
 		return nil

@@ -26,14 +26,14 @@ import (
 // Engine is one server's JetStream.
 type Engine struct {
 	// Immutable after construction.
-	broker *core.Broker
-	system *core.Account
-	opts   Options
-	log    core.Logger
-	calls  *rpc.Queue[*request]
-	reads  *rpc.Queue[*stream.DirectGet]
+	broker   *core.Broker
+	system   *core.Account
+	opts     Options
+	log      core.Logger
+	requests *rpc.Queue[*request]
+	reads    *rpc.Queue[*stream.DirectGet]
 
-	takeover *migrate.Startup // of what a nats-server has stored
+	migration *migrate.Startup // of what a nats-server has stored
 
 	capacity atomic.Pointer[Capacity] // in place of the same fields of opts
 
@@ -44,13 +44,13 @@ type Engine struct {
 	// Calls of the API, over all accounts.
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches
-	questions           atomic.Int64 // read-only calls that are queued or running
+	infoRequests        atomic.Int64 // read-only calls that are queued or running
 
 	files   layout.Disk // what opts.FS points to
-	reserve *Reserve
-	folders sync.Map // lower-case folder name to the account that claimed it first
+	reserve *reserve
+	dirs    sync.Map // lower-case folder name to the account that claimed it first
 
-	shared  atomic.Pointer[sharing] // nil for a server that shares streams with no other; set by Start
+	cluster atomic.Pointer[clusterEngine] // nil for a server that shares streams with no other; set by Start
 	standby *Standby
 	life    sync.Mutex // held by Start and Stop
 	// enabling is held while an account gains or loses JetStream, and while files of one without it are removed.
@@ -58,13 +58,13 @@ type Engine struct {
 
 	interest consumer.Interest // of push consumers
 
-	mu      sync.RWMutex // guards the fields below
-	tenants map[string]*tenant
-	subs    []handled
-	unlock  func() error
-	started bool
-	stop    chan struct{}
-	workers group.Group
+	mu       sync.RWMutex // guards the fields below
+	accounts map[string]*account
+	subs     []handled
+	unlock   func() error
+	started  bool
+	stop     chan struct{}
+	workers  group.Group
 }
 
 // handled is an internal subscription and its account.
@@ -87,10 +87,10 @@ const readQueue = 10_000
 func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	opts.complete()
 	e := &Engine{
-		broker: b, system: system, opts: opts, log: b.Log(), calls: rpc.NewQueue[*request](opts.MaxCalls),
-		reads:   rpc.NewQueue[*stream.DirectGet](readQueue),
-		tenants: make(map[string]*tenant), stop: make(chan struct{}),
-		takeover: migrate.NewStartup(b, migrate.Options{
+		broker: b, system: system, opts: opts, log: b.Log(), requests: rpc.NewQueue[*request](opts.MaxRequests),
+		reads:    rpc.NewQueue[*stream.DirectGet](readQueue),
+		accounts: make(map[string]*account), stop: make(chan struct{}),
+		migration: migrate.NewStartup(b, migrate.Options{
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.Originals, Free: opts.Free, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
@@ -104,28 +104,28 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 // newStandby creates the Standby, which decides whether this server serves streams.
 func (e *Engine) newStandby() *Standby {
 	o := &e.opts
-	opt := StandbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
-	if e.sharesStreams() {
-		opt.SharedBefore = cluster.HasList(o.FS, path.Join(o.Dir, "cluster"))
+	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
+	if e.isClustered() {
+		opt.SharedBefore = cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster"))
 		opt.InUse = func() bool {
-			sh := e.shared.Load()
-			return sh != nil && sh.site.State().Usable
+			ce := e.cluster.Load()
+			return ce != nil && ce.node.State().Usable
 		}
 	}
-	return NewStandby(opt)
+	return newStandby(opt)
 }
 
 // Standby returns the component that decides whether this server serves streams.
 func (e *Engine) Standby() *Standby { return e.standby }
 
-// TakeOver imports what a nats-server has stored in the engine's folder. Call it before Start. It
+// Migrate imports what a nats-server has stored in the engine's folder. Call it before Start. It
 // returns false if stop was closed meanwhile.
-func (e *Engine) TakeOver(stop <-chan struct{}) bool {
-	return e.takeover.Run(stop, e.standby.Replaced())
+func (e *Engine) Migrate(stop <-chan struct{}) bool {
+	return e.migration.Run(stop, e.standby.Replaced())
 }
 
-// TakingOver returns the progress of TakeOver, "" if none is running.
-func (e *Engine) TakingOver() string { return e.takeover.Progress() }
+// Migrating returns the progress of Migrate, "" if none is running.
+func (e *Engine) Migrating() string { return e.migration.Progress() }
 
 // Start opens the folder of streams, recovers those of the accounts that have
 // been added, and serves the API, unless another server leads. The error says
@@ -153,7 +153,7 @@ func (e *Engine) Start() error {
 	if err := layout.SyncAfterKill(e.opts.FS, e.opts.Dir); err != nil {
 		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
 	}
-	if err := e.startSharing(); err != nil {
+	if err := e.startCluster(); err != nil {
 		return errors.Join(fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err), unlock())
 	}
 	if missing {
@@ -161,32 +161,32 @@ func (e *Engine) Start() error {
 	}
 	e.mu.Lock()
 	e.unlock, e.started = unlock, true
-	tenants := e.tenantListLocked()
+	tenants := e.accountListLocked()
 	e.mu.Unlock()
-	for _, t := range tenants {
-		t.change.Lock()
-		t.recover()
-		t.change.Unlock()
+	for _, acc := range tenants {
+		acc.change.Lock()
+		acc.recover()
+		acc.change.Unlock()
 	}
 	for range apiWorkers {
-		e.workers.Go("jetstream api", e.serveCalls)
+		e.workers.Go("jetstream api", e.serveRequests)
 	}
 	for range readers {
 		e.workers.Go("jetstream read", e.serveReads)
 	}
-	e.broker.Go("jetstream upkeep", e.upkeep)
+	e.broker.Go("jetstream upkeep", e.maintain)
 	if err := e.subscribe(); err != nil {
 		return err
 	}
-	for _, t := range tenants {
-		t.resumeOrigins()
+	for _, acc := range tenants {
+		acc.resumeSources()
 	}
-	if e.shared.Load() != nil {
-		sh := e.shared.Load()
-		sh.startUpkeep()
-		sh.copies.Urgent = func() bool { return sh.site.State().HasFullDisk() }
-		e.broker.Go("jetstream copies", func() { sh.copies.SaveAll(sh.stop) })
-		e.broker.Go("jetstream regroup", func() { sh.regroup.Run(sh.stop) })
+	if e.cluster.Load() != nil {
+		ce := e.cluster.Load()
+		ce.startMaintenance()
+		ce.replicas.Urgent = func() bool { return ce.node.State().HasFullDisk() }
+		e.broker.Go("jetstream copies", func() { ce.replicas.SaveAll(ce.stop) })
+		e.broker.Go("jetstream regroup", func() { ce.regroup.Run(ce.stop) })
 	}
 	return nil
 }
@@ -206,26 +206,26 @@ func (e *Engine) Stop() {
 	if !e.isStarted() {
 		return
 	}
-	if sh := e.shared.Load(); sh != nil {
-		sh.copies.HandOver() // calls are still answered meanwhile
+	if ce := e.cluster.Load(); ce != nil {
+		ce.replicas.TransferLeadership() // calls are still answered meanwhile
 	}
 	e.mu.Lock()
 	e.started = false
-	subs, tenants, unlock := e.subs, e.tenantListLocked(), e.unlock
+	subs, tenants, unlock := e.subs, e.accountListLocked(), e.unlock
 	e.subs = nil
 	e.mu.Unlock()
 	for _, h := range subs {
 		h.account.Unhandle(h.sub)
 	}
 	e.reads.Close() // nothing is pushed any more: started is false
-	e.calls.Close()
+	e.requests.Close()
 	e.workers.Wait()
-	if e.shared.Load() != nil {
-		e.shared.Load().leaveServers()
+	if e.cluster.Load() != nil {
+		e.cluster.Load().leaveServers()
 	}
 	close(e.stop)
-	for _, t := range tenants {
-		t.stop()
+	for _, acc := range tenants {
+		acc.stop()
 	}
 	e.enabling.Lock() // discardStored may be under way
 	e.files.NoteStopped(e.opts.Dir)
@@ -235,34 +235,34 @@ func (e *Engine) Stop() {
 	}
 }
 
-func (e *Engine) tenantListLocked() []*tenant {
-	return slices.Collect(maps.Values(e.tenants))
+func (e *Engine) accountListLocked() []*account {
+	return slices.Collect(maps.Values(e.accounts))
 }
 
 // Enable enables JetStream for an account or changes its limits. If there are tiers, they replace
 // limits.
-func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers) error {
+func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers) error {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()
 	e.mu.Lock()
-	t := e.tenants[acc.Name()]
-	fresh, started := t == nil, e.started
+	acc := e.accounts[ca.Name()]
+	fresh, started := acc == nil, e.started
 	if fresh {
-		t = newTenant(e, acc)
-		e.tenants[acc.Name()] = t
+		acc = newAccount(e, ca)
+		e.accounts[ca.Name()] = acc
 		if started { // no stream is created before recovery is done
-			t.change.Lock()
+			acc.change.Lock()
 		}
 	}
 	e.mu.Unlock()
-	t.setLimits(limits, tiers)
+	acc.setLimits(limits, tiers)
 	if fresh && started {
 		func() {
-			defer t.change.Unlock()
-			t.recover()
+			defer acc.change.Unlock()
+			acc.recover()
 		}()
-		t.resumeOrigins()
-		e.reconcileAccount(t.name)
+		acc.resumeSources()
+		e.reconcileAccount(acc.name)
 	}
 	return nil
 }
@@ -271,16 +271,16 @@ func (e *Engine) Enable(acc *core.Account, limits api.AccountLimits, tiers Tiers
 func (e *Engine) Enabled() []string {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	return slices.Collect(maps.Keys(e.tenants))
+	return slices.Collect(maps.Keys(e.accounts))
 }
 
 // EnableAll enables the accounts of the engine that this one replaces.
 func (e *Engine) EnableAll(old *Engine) {
-	for _, t := range old.tenantList() {
-		t.mu.RLock()
-		limits, tiers := t.limits, t.tiers
-		t.mu.RUnlock()
-		_ = e.Enable(t.account, limits, tiers)
+	for _, acc := range old.accountList() {
+		acc.mu.RLock()
+		limits, tiers := acc.limits, acc.tiers
+		acc.mu.RUnlock()
+		_ = e.Enable(acc.core, limits, tiers)
 	}
 }
 
@@ -289,11 +289,11 @@ func (e *Engine) Disable(name string) {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()
 	e.mu.Lock()
-	t := e.tenants[name]
-	delete(e.tenants, name)
+	acc := e.accounts[name]
+	delete(e.accounts, name)
 	e.mu.Unlock()
-	if t != nil {
-		t.stop()
+	if acc != nil {
+		acc.stop()
 		time.AfterFunc(disabledDelay, func() { e.reconcileAccount(name) })
 	}
 }
@@ -302,18 +302,18 @@ func (e *Engine) Disable(name string) {
 // deleted, a lookup must not fetch its token from a server that is about to delete it too.
 const disabledDelay = 5 * time.Second
 
-// tenant returns an account's tenant, nil if it has no JetStream.
-func (e *Engine) tenant(name string) *tenant {
+// account returns an account's tenant, nil if it has no JetStream.
+func (e *Engine) account(name string) *account {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	return e.tenants[name]
+	return e.accounts[name]
 }
 
-// tenantList lists the tenants.
-func (e *Engine) tenantList() []*tenant {
+// accountList lists the tenants.
+func (e *Engine) accountList() []*account {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	return e.tenantListLocked()
+	return e.accountListLocked()
 }
 
 // isFull reports whether the server has no room for size bytes more.
@@ -328,25 +328,25 @@ func (e *Engine) isFull(s api.Storage, size int64) bool {
 // dir returns where the accounts' folders are.
 func (e *Engine) dir() string { return path.Join(e.opts.Dir, "jetstream") }
 
-// upkeep runs the streams' background work: periodic syncs, checkpoints and compaction.
-func (e *Engine) upkeep() {
+// maintain runs the streams' background work: periodic syncs, checkpoints and compaction.
+func (e *Engine) maintain() {
 	sync := func() { e.eachStream((*stream.Stream).Sync) } // even with SyncAlways, a stream may be async
-	Run(e.stop, e.opts.SyncInterval, e.maintainStreams, sync)
+	runMaintenance(e.stop, e.opts.SyncInterval, e.maintainStreams, sync)
 }
 
 func (e *Engine) maintainStreams(tick int) {
 	e.reserve.Update()
 	budget := stream.ScrubBytes
-	e.eachStream(func(s *stream.Stream) { budget -= s.Upkeep(tick, budget) })
-	for _, t := range e.tenantList() {
-		t.streamEnv.Readers.DeleteUnused()
+	e.eachStream(func(s *stream.Stream) { budget -= s.RunMaintenance(tick, budget) })
+	for _, acc := range e.accountList() {
+		acc.streamEnv.Readers.DeleteUnused()
 	}
 }
 
 // eachStream calls fn for every stream that is not stopping, in no order.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {
-	for _, t := range e.tenantList() {
-		for _, s := range t.listUnsorted() {
+	for _, acc := range e.accountList() {
+		for _, s := range acc.listUnsorted() {
 			fn(s)
 		}
 	}

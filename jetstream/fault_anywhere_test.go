@@ -119,7 +119,7 @@ func TestRefusedMessageIsNoDuplicate(t *testing.T) {
 		var asked []*inboxOf
 		for range 2 {
 			asked = append(asked, r.ask("a", headerBlock("Nats-Msg-Id", "x"), []byte("text")))
-			_ = r.engine.tenant("APP").stream("S").Inspect(func() {}) // its turn is over
+			_ = r.engine.account("APP").stream("S").Inspect(func() {}) // its turn is over
 		}
 		for try, in := range asked {
 			if m, ok := in.poll(); ok && !strings.Contains(m.payload, `"error"`) {
@@ -177,7 +177,7 @@ func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 		at := r.faults.Calls() + nth
 		r.faults.SetHook(vfs.FailCall(at, vfs.ErrIO))
 		in := r.ask(replies["B"], "", nil)
-		_ = r.engine.tenant("APP").stream("S").Inspect(func() {}) // its turn is over
+		_ = r.engine.account("APP").stream("S").Inspect(func() {}) // its turn is over
 		reached = r.faults.Calls() >= at
 		r.faults.SetHook(nil)
 		r.stop()

@@ -101,7 +101,7 @@ func TestFullDiskDuplicate(t *testing.T) {
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	_, err := b.put("a", "first") // there is a segment
 	must(t, err)
-	s := b.engine.tenant("APP").stream("S")
+	s := b.engine.account("APP").stream("S")
 	faults.SetHook(func(_ int, op vfs.Op, _ string) error {
 		if op == vfs.OpWrite {
 			return vfs.ErrNoSpace
@@ -136,7 +136,7 @@ func TestFailingDisk(t *testing.T) {
 		must(t, err)
 		faults.SetHook(vfs.FailNth(op, "", 1, false, vfs.ErrIO)) // once: the disk seems well again
 		lost, confirm := b.ask("a", "", []byte("two")), b.ask(got[0].reply, "", nil)
-		for s := b.engine.tenant("APP").stream("S"); len(s.HealthProblems()) == 0; {
+		for s := b.engine.account("APP").stream("S"); len(s.HealthProblems()) == 0; {
 			runtime.Gosched()
 		}
 		if a, err := b.put("a", "three"); code(err) != 10023 {

@@ -117,20 +117,20 @@ func archive(magic string, entries ...archiveEntry) []byte {
 
 // restoreFrom restores a stream from an archive.
 func (b *bench) restoreFrom(name string, data []byte) error {
-	var a api.RestoreResponse
-	err := b.call("STREAM.RESTORE."+name, map[string]any{"config": streamConfig{"name": name, "subjects": []string{"a.>"}}, "state": map[string]any{}}, &a)
+	var resp api.RestoreResponse
+	err := b.call("STREAM.RESTORE."+name, map[string]any{"config": streamConfig{"name": name, "subjects": []string{"a.>"}}, "state": map[string]any{}}, &resp)
 	if err != nil {
 		return err
 	}
 	for len(data) > 0 {
 		n := min(len(data), 64<<10)
-		in := b.ask(a.DeliverSubject, "", data[:n])
+		in := b.ask(resp.DeliverSubject, "", data[:n])
 		if a, err := in.ack(); err != nil || a.Stream != "" {
 			return err // it has seen enough
 		}
 		data = data[n:]
 	}
-	_, err = b.ask(a.DeliverSubject, "", nil).ack()
+	_, err = b.ask(resp.DeliverSubject, "", nil).ack()
 	return err
 }
 

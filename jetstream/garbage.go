@@ -6,10 +6,10 @@ import (
 	"runtime/metrics"
 )
 
-// Collector returns the memory of a burst to the operating system a few seconds after it. The runtime
+// garbageCollector returns the memory of a burst to the operating system a few seconds after it. The runtime
 // collects when as much again was allocated, or after two minutes, and then releases pages slowly: so
 // long a quiet server would keep what a mirror has needed to catch up.
-type Collector struct {
+type garbageCollector struct {
 	samples   [4]metrics.Sample
 	allocated uint64 // bytes since the process began, at the last look
 	settled   uint64 // the least that the heap has held since the last release, in bytes
@@ -31,7 +31,7 @@ const (
 )
 
 // Collect is called every second or so.
-func (g *Collector) Collect() {
+func (g *garbageCollector) Collect() {
 	if g.isDue(g.readHeap()) {
 		debug.FreeOSMemory()
 		_, g.settled = g.readHeap()
@@ -39,7 +39,7 @@ func (g *Collector) Collect() {
 }
 
 // readHeap returns how many bytes were ever allocated, and how many the heap holds now.
-func (g *Collector) readHeap() (allocated, held uint64) {
+func (g *garbageCollector) readHeap() (allocated, held uint64) {
 	s := &g.samples
 	s[0].Name, s[1].Name = "/gc/heap/allocs:bytes", "/memory/classes/heap/objects:bytes"
 	s[2].Name, s[3].Name = "/memory/classes/heap/unused:bytes", "/memory/classes/heap/free:bytes"
@@ -48,7 +48,7 @@ func (g *Collector) readHeap() (allocated, held uint64) {
 }
 
 // isDue records one look at the heap, and reports whether to release memory now.
-func (g *Collector) isDue(allocated, held uint64) bool {
+func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peak = max(g.peak, fresh)
 	g.allocated, g.settled = allocated, min(g.settled, held)

@@ -4,7 +4,7 @@ import "testing"
 
 func TestReleasesOnlyAfterABurst(t *testing.T) {
 	const mb = 1 << 20
-	var g Collector
+	var g garbageCollector
 	var allocated uint64
 	// releases looks ten times. Each release leaves live bytes.
 	releases := func(perLook, held, live uint64) (n int) {

@@ -18,5 +18,5 @@ func Import(o ImportOptions) ([]ImportResult, error) { return migrate.Import(o) 
 
 // IsMigrated reports whether midge has migrated a stream of the nats-server whose store directory is dir.
 func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
-	return migrate.IsTaken(disk, dir, ref)
+	return migrate.IsMigrated(disk, dir, ref)
 }

@@ -402,7 +402,7 @@ func (l *ledger) audit() error {
 	if ill := l.bench.engine.Health("", "", ""); len(ill) > 0 {
 		return fmt.Errorf("not healthy: %v", ill)
 	}
-	s := l.bench.engine.tenant("APP").stream("S")
+	s := l.bench.engine.account("APP").stream("S")
 	if s == nil {
 		if l.created {
 			return errors.New("the stream is gone")

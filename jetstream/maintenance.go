@@ -11,16 +11,16 @@ const (
 	defaultSyncInterval = 2 * time.Minute
 )
 
-// Run calls maintain each second with the number of the tick, and sync at each syncInterval (two minutes
+// runMaintenance calls maintain each second with the number of the tick, and sync at each syncInterval (two minutes
 // if that is not set), until stop is closed. It also gives back the memory that a burst has left.
-func Run(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
+func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
 	if syncInterval <= 0 {
 		syncInterval = defaultSyncInterval
 	}
 	ticks, syncs := time.NewTicker(maintenanceTick), time.NewTicker(syncInterval)
 	defer ticks.Stop()
 	defer syncs.Stop()
-	var waste Collector
+	var waste garbageCollector
 	for tick := 0; ; {
 		select {
 		case <-stop:

@@ -226,9 +226,9 @@ func (r *modelRun) purge() error {
 	if n > 0 { // then all that is gone is noticed
 		r.gone(func(at uint64) bool { return !m.has(at) })
 	}
-	var a api.PurgeResponse
-	if err := r.bench.call("STREAM.PURGE.S", body, &a); err != nil || a.Purged != uint64(n) {
-		return fmt.Errorf("purge %v: %d, %v; the model has %d", body, a.Purged, err, n)
+	var resp api.PurgeResponse
+	if err := r.bench.call("STREAM.PURGE.S", body, &resp); err != nil || resp.Purged != uint64(n) {
+		return fmt.Errorf("purge %v: %d, %v; the model has %d", body, resp.Purged, err, n)
 	}
 	return nil
 }

@@ -17,31 +17,31 @@ import (
 
 // offlineReason returns why a stream that exists is not served, "" if it is served or
 // does not exist.
-func (t *tenant) offlineReason(name string) string {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.offline[name]
+func (acc *account) offlineReason(name string) string {
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	return acc.offline[name]
 }
 
 // takeOffline notes that a stream is not served.
-func (t *tenant) takeOffline(name string, why error) {
-	t.mu.Lock()
-	known := t.offline[name] == why.Error()
-	t.offline[name] = why.Error()
-	t.mu.Unlock()
+func (acc *account) takeOffline(name string, why error) {
+	acc.mu.Lock()
+	known := acc.offline[name] == why.Error()
+	acc.offline[name] = why.Error()
+	acc.mu.Unlock()
 	if !known {
-		t.engine.log.Errorf("JetStream stream '%s > %s' is offline: %v", t.name, name, why)
+		acc.engine.log.Errorf("JetStream stream '%s > %s' is offline: %v", acc.name, name, why)
 	}
-	if sh := t.engine.shared.Load(); sh != nil && !known && errors.Is(why, errTaken) {
-		sh.reconciler.Add(meta.Key{Account: t.name, Stream: name}) // it may have a successor
+	if ce := acc.engine.cluster.Load(); ce != nil && !known && errors.Is(why, errTaken) {
+		ce.reconciler.Add(meta.Key{Account: acc.name, Stream: name}) // it may have a successor
 	}
 }
 
 // endOffline notes that a stream is served, or gone.
-func (t *tenant) endOffline(name string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.offline, name)
+func (acc *account) endOffline(name string) {
+	acc.mu.Lock()
+	defer acc.mu.Unlock()
+	delete(acc.offline, name)
 }
 
 // unserved is a stream that could not be opened.
@@ -52,9 +52,9 @@ type unserved struct {
 
 // refusePublishers subscribes to the subjects of offline streams and replies with an error. It runs
 // after the other streams are open, because their subjects take precedence.
-func (t *tenant) refusePublishers(list []unserved) {
+func (acc *account) refusePublishers(list []unserved) {
 	for _, u := range list {
-		name, why := u.name, t.offlineReason(u.name)
+		name, why := u.name, acc.offlineReason(u.name)
 		if why == "" { // a copy
 			continue
 		}
@@ -63,26 +63,26 @@ func (t *tenant) refusePublishers(list []unserved) {
 		if errors.Is(u.why, errTaken) { // the stream of that name is served elsewhere
 			name = ""
 		}
-		for _, subj := range layout.SalvageSubjects(t.engine.opts.FS, u.dir) {
+		for _, subj := range layout.SalvageSubjects(acc.engine.opts.FS, u.dir) {
 			own := &api.StreamConfig{Name: name, Subjects: []string{subj}}
-			if t.overlaps(own) {
+			if acc.overlaps(own) {
 				continue // damage may have made it another stream's
 			}
-			sub, err := t.account.Handle(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
-				if t.offlineReason(u.name) == "" || t.overlaps(own) { // a stream serves the subject by now
-					t.engine.broker.Go("jetstream offline", func() { t.account.Unhandle(sub) })
+			sub, err := acc.core.Handle(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+				if acc.offlineReason(u.name) == "" || acc.overlaps(own) { // a stream serves the subject by now
+					acc.engine.broker.Go("jetstream offline", func() { acc.core.Unhandle(sub) })
 					return false
 				}
 				if len(m.Reply) > 0 {
-					p.PublishAs(t.account, bytes.Clone(m.Reply), nil, nil, nil, body)
+					p.PublishAs(acc.core, bytes.Clone(m.Reply), nil, nil, nil, body)
 				}
 				return true
 			})
 			if err != nil {
-				t.engine.log.Errorf("JetStream stream '%s > %s': refuse publishers of %q: %v", t.name, name, subj, err)
+				acc.engine.log.Errorf("JetStream stream '%s > %s': refuse publishers of %q: %v", acc.name, name, subj, err)
 				continue
 			}
-			t.subs = append(t.subs, sub)
+			acc.subs = append(acc.subs, sub)
 		}
 	}
 }

@@ -58,8 +58,8 @@ type Options struct {
 	MaxPayload int64
 	// FullAddresses puts the domain and account into acknowledgement subjects.
 	FullAddresses bool
-	// MaxCalls bounds the queued API calls, MaxQuestions the read-only ones among them. [J-128]
-	MaxCalls, MaxQuestions int
+	// MaxRequests bounds the queued API calls, MaxInfoRequests the read-only ones among them. [J-128]
+	MaxRequests, MaxInfoRequests int
 	// MaxBufferedMsgs and MaxBufferedBytes bound what waits for one stream: more is
 	// refused with 429. Publishers of large messages are slowed down before that. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
@@ -77,7 +77,7 @@ type Options struct {
 
 // Default queue limits.
 const (
-	defaultMaxCalls         = 10_000
+	defaultMaxRequests      = 10_000
 	defaultMaxBufferedMsgs  = 100_000
 	defaultMaxBufferedBytes = 128 << 20
 )
@@ -97,8 +97,8 @@ func (o *Options) complete() {
 		o.Restart = func() {}
 	}
 	o.Limits.Complete()
-	o.MaxCalls = cmp.Or(max(o.MaxCalls, 0), defaultMaxCalls)
-	o.MaxQuestions = cmp.Or(max(o.MaxQuestions, 0), o.MaxCalls)
+	o.MaxRequests = cmp.Or(max(o.MaxRequests, 0), defaultMaxRequests)
+	o.MaxInfoRequests = cmp.Or(max(o.MaxInfoRequests, 0), o.MaxRequests)
 	o.MaxBufferedMsgs = cmp.Or(max(o.MaxBufferedMsgs, 0), defaultMaxBufferedMsgs)
 	o.MaxBufferedBytes = cmp.Or(max(o.MaxBufferedBytes, 0), defaultMaxBufferedBytes)
 }

@@ -35,13 +35,13 @@ func (e *Engine) admit(who rpc.Caller, r *request) (started bool, dropped int) {
 		return false, 0
 	}
 	unwanted := func(*request) bool { return true }
-	if r.isReadOnly() && e.questions.Add(1) > int64(e.opts.MaxQuestions) {
+	if r.isReadOnly() && e.infoRequests.Add(1) > int64(e.opts.MaxInfoRequests) {
 		unwanted = (*request).isReadOnly
-	} else if e.calls.Push(who, r) {
+	} else if e.requests.Push(who, r) {
 		return true, 0
 	}
 	r.finish()
-	return true, 1 + e.calls.Drop(func(r *request) bool {
+	return true, 1 + e.requests.Drop(func(r *request) bool {
 		if !unwanted(r) {
 			return false
 		}
@@ -58,6 +58,6 @@ func (r *request) isReadOnly() bool {
 // finish undoes admit's count of read-only calls.
 func (r *request) finish() {
 	if r.isReadOnly() {
-		r.engine.questions.Add(-1)
+		r.engine.infoRequests.Add(-1)
 	}
 }

@@ -25,7 +25,7 @@ func TestTooManyCalls(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			faults := &vfs.Faults{FS: vfs.NewMem()}
-			b := startBench(t, faults, func(o *Options) { o.MaxCalls, o.MaxQuestions = 5, 3 })
+			b := startBench(t, faults, func(o *Options) { o.MaxRequests, o.MaxInfoRequests = 5, 3 })
 			told := make(chan int, 10)
 			_, err := b.engine.system.Handle(events.AdvisoryPrefix+"API.LIMIT_REACHED", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				var ev struct {

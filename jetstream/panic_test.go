@@ -45,7 +45,7 @@ func TestPanicFailsOneCall(t *testing.T) {
 func TestPanicFailsOneDirectGet(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	in := b.inbox()
-	storeless := &stream.Stream{Name: "S", Env: b.engine.tenant("APP").streamEnv}
+	storeless := &stream.Stream{Name: "S", Env: b.engine.account("APP").streamEnv}
 	b.engine.enqueueRead(&stream.DirectGet{Stream: storeless, DirectRequest: stream.DirectRequest{Reply: []byte(in.subject), Body: []byte(`{"seq":1}`)}})
 	if m, err := in.next(); err != nil || m.status() != "500 "+core.ErrInternal.Error() {
 		t.Errorf("the response is %q, %v", m.status(), err)
@@ -79,7 +79,7 @@ func TestPanicInTurnReopensStream(t *testing.T) {
 	_, err := b.put("S", "acknowledged")
 	must(err)
 
-	s := b.engine.tenant("APP").stream("S")
+	s := b.engine.account("APP").stream("S")
 	err = s.Call(func() {
 		_, _ = s.Messages.Remove(1, false)
 		_, _ = s.Messages.Append([]store.Record{{Subject: []byte("S"), Payload: []byte("half")}}, false)

@@ -11,10 +11,10 @@ import (
 
 // purgeAccount answers ACCOUNT.PURGE. The account need not exist any more. In a cluster each server
 // removes its files when it reconciles the deletions. [JC-63]
-func purgeAccount(r *request, a *api.AccountPurgeResponse) (err *api.Error) {
+func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	name, deleted := r.tokens[2], 0
-	if sh := r.engine.shared.Load(); sh != nil {
-		deleted, err = sh.list.DeleteAll(name)
+	if ce := r.engine.cluster.Load(); ce != nil {
+		deleted, err = ce.registrar.DeleteAll(name)
 	} else if n, failed := r.engine.purgeHere(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
 	} else if remains, failed := r.engine.purgeRemains(name); failed != nil {
@@ -25,7 +25,7 @@ func purgeAccount(r *request, a *api.AccountPurgeResponse) (err *api.Error) {
 	if err == nil && deleted == 0 && r.engine.findAccount(name) == nil {
 		err = api.ErrNoAccount
 	}
-	a.Initiated = err == nil
+	resp.Initiated = err == nil
 	return err
 }
 
@@ -42,21 +42,21 @@ func (e *Engine) purgeHere(account string) (deleted int, err error) {
 		}
 		deleted++
 	}
-	t := e.tenant(account)
-	if t == nil {
+	acc := e.account(account)
+	if acc == nil {
 		return deleted, nil
 	}
-	t.change.Lock()
-	defer t.change.Unlock()
-	for _, s := range t.list() {
-		err = errors.Join(err, t.removeStream(s))
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	for _, s := range acc.list() {
+		err = errors.Join(err, acc.removeStream(s))
 		deleted++
 	}
 	for _, s := range layout.ListStored(e.opts.FS, e.dir(), account) {
-		if name := path.Base(s.Dir); t.offlineReason(name) != "" {
-			failed := t.discardStream(&stream.Stream{Dir: s.Dir})
+		if name := path.Base(s.Dir); acc.offlineReason(name) != "" {
+			failed := acc.discardStream(&stream.Stream{Dir: s.Dir})
 			if err = errors.Join(err, failed); failed == nil {
-				t.endOffline(name)
+				acc.endOffline(name)
 			}
 			deleted++
 		}
@@ -70,7 +70,7 @@ func (e *Engine) purgeHere(account string) (deleted int, err error) {
 func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err error) {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()
-	if e.tenant(account) != nil || !e.isStarted() {
+	if e.account(account) != nil || !e.isStarted() {
 		return false, nil
 	}
 	if now, ok := layout.ReadStored(e.opts.FS, s.Dir, account); !ok || now != *s {
@@ -88,7 +88,7 @@ func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err
 
 // forgetGroup frees what the journal has of a deleted stream's group, which is not open.
 func (e *Engine) forgetGroup(group string) {
-	if sh := e.shared.Load(); sh != nil && group != "" {
-		_ = sh.site.Call(func() { sh.site.Host().Forget(group) }) // fails only at a shutdown
+	if ce := e.cluster.Load(); ce != nil && group != "" {
+		_ = ce.node.Call(func() { ce.node.Host().Forget(group) }) // fails only at a shutdown
 	}
 }

@@ -86,7 +86,7 @@ func TestPurgedWhileCopyWasAway(t *testing.T) {
 				check(p.connect())
 				<-time.After(time.Minute)
 				for key := range strings.FieldsSeq(c.keys + " new") {
-					if last := p.hub.engine.tenant("APP").stream("COPY").Messages.NumPending(store.NewFilter("a."+key), 1); last != 1 {
+					if last := p.hub.engine.account("APP").stream("COPY").Messages.NumPending(store.NewFilter("a."+key), 1); last != 1 {
 						t.Errorf("the copy has %d messages of %s, want 1", last, key)
 					}
 				}

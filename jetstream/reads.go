@@ -10,29 +10,29 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// AnswerDirect implements Host. A mirror may lag behind its origin or still have deleted messages;
+// ServeDirect implements Host. A mirror may lag behind its origin or still have deleted messages;
 // its direct gets are then answered from the origin. Only a server that has both can detect this,
 // so on other servers the mirror does not answer for its origin. [J-94]
-func (t *tenant) AnswerDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
-	shared := t.engine.shared.Load() != nil
-	if name != s.Name && shared && t.stream(name) == nil {
+func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
+	shared := acc.engine.cluster.Load() != nil
+	if name != s.Name && shared && acc.stream(name) == nil {
 		return []*core.Subscription{}, nil
 	}
 	base := api.Prefix + api.DirectPrefix + name
 	for _, subj := range []string{base, base + ".>"} {
-		sub, err := t.account.Handle(subj, stream.DirectQueueGroup, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+		sub, err := acc.core.Handle(subj, stream.DirectQueueGroup, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
 			from := s
 			if name != s.Name {
-				other := t.stream(name)
+				other := acc.stream(name)
 				if other == nil && shared { // it has gone to another server
-					t.engine.workers.Go("jetstream mirror", func() { t.account.Unhandle(sub) })
+					acc.engine.workers.Go("jetstream mirror", func() { acc.core.Unhandle(sub) })
 					return false
 				}
 				if other != nil && (m.NeededPosition() != core.Position{} || !stream.HaveSame(s, other)) {
 					from = other
 				}
 			}
-			return t.receiveDirect(from, p, m, len(base)+1)
+			return acc.receiveDirect(from, p, m, len(base)+1)
 		})
 		if err != nil {
 			return subs, err
@@ -44,7 +44,7 @@ func (t *tenant) AnswerDirect(s *stream.Stream, name string) (subs []*core.Subsc
 
 // receiveDirect queues a direct get for the readers. behind is the offset of the requested subject
 // within m.Subject.
-func (t *tenant) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg, behind int) bool {
+func (acc *account) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg, behind int) bool {
 	if len(m.Reply) == 0 {
 		return true
 	}
@@ -53,7 +53,7 @@ func (t *tenant) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg,
 	if len(m.Subject) > behind {
 		g.Last = bytes.Clone(m.Subject[behind:])
 	}
-	return t.engine.enqueueRead(g)
+	return acc.engine.enqueueRead(g)
 }
 
 // enqueueRead hands a direct get to the readers.
@@ -79,7 +79,7 @@ func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	if g.Serve(p) {
 		return
 	}
-	if sh := e.shared.Load(); sh == nil || !sh.holdRead(g) {
+	if ce := e.cluster.Load(); ce == nil || !ce.holdRead(g) {
 		g.Refuse(p)
 	}
 }
@@ -89,15 +89,15 @@ func (r *request) noteWritten(s *stream.Stream) { r.written = r.engine.positionO
 
 // noteDeleted makes the response carry a position that only a later stream of that name reaches.
 func (r *request) noteDeleted(name string, created time.Time) {
-	if r.engine.shared.Load() != nil {
-		r.written = core.Position{Stream: core.StreamKey(r.tenant.name, []byte(name)), Created: created.UnixNano() + 1}
+	if r.engine.cluster.Load() != nil {
+		r.written = core.Position{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
 	}
 }
 
 // positionOf returns the position that acknowledges the changes of a stream so far. A single server
 // needs none.
 func (e *Engine) positionOf(s *stream.Stream) core.Position {
-	if e.shared.Load() == nil {
+	if e.cluster.Load() == nil {
 		return core.Position{}
 	}
 	return s.Position()

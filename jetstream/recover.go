@@ -15,138 +15,138 @@ import (
 
 // recover opens the account's streams from disk. A stream that cannot be opened is left untouched
 // and marked offline. change is held. [J-68]
-func (t *tenant) recover() {
-	if err := t.serve(); err != nil {
-		t.engine.log.Errorf("JetStream account %q: %v", t.name, err)
+func (acc *account) recover() {
+	if err := acc.serve(); err != nil {
+		acc.engine.log.Errorf("JetStream account %q: %v", acc.name, err)
 	}
-	if sh := t.engine.shared.Load(); sh == nil || !sh.holdsStreams() {
-		t.recoverStreams()
+	if ce := acc.engine.cluster.Load(); ce == nil || !ce.holdsStreams() {
+		acc.recoverStreams()
 	}
 }
 
 // recoverStreams opens what is in the account's folder; change is held.
-func (t *tenant) recoverStreams() {
-	e, dir := t.engine, t.folder()
+func (acc *account) recoverStreams() {
+	e, dir := acc.engine, acc.directory()
 	names, err := e.opts.FS.List(dir)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-		t.noteForeign(dir, fmt.Sprintf("cannot be listed (%v)", err))
+		acc.noteForeign(dir, fmt.Sprintf("cannot be listed (%v)", err))
 	}
 	var offline []unserved
 	for _, name := range names {
 		made := func(s *stream.Stream) bool { return s.Dir == path.Join(dir, name) } // created while recovery was held back
-		if strings.HasPrefix(name, layout.ImportingPrefix) || t.anyStream(made) {
+		if strings.HasPrefix(name, layout.ImportingPrefix) || acc.anyStream(made) {
 			continue
 		}
-		if err := t.recoverFolder(path.Join(dir, name)); err != nil {
+		if err := acc.recoverDir(path.Join(dir, name)); err != nil {
 			offline = append(offline, unserved{name, path.Join(dir, name), err})
 		}
 	}
 	for _, u := range offline {
-		var other *layout.OtherFolderError
-		if layout.IsAside(u.name) {
-			t.noteForeign(u.dir, "was set aside")
+		var other *layout.OtherDirError
+		if layout.IsQuarantined(u.name) {
+			acc.noteForeign(u.dir, "was set aside")
 		} else if !errors.As(u.why, &other) {
-			t.takeOffline(u.name, u.why)
-		} else if t.stream(other.Stream) != nil {
-			t.noteForeign(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
+			acc.takeOffline(u.name, u.why)
+		} else if acc.stream(other.Stream) != nil {
+			acc.noteForeign(u.dir, fmt.Sprintf("is a copy of stream %q", other.Stream))
 		} else {
-			t.takeOffline(u.name, u.why)
+			acc.takeOffline(u.name, u.why)
 		}
 	}
-	t.refusePublishers(offline)
+	acc.refusePublishers(offline)
 }
 
-// resumeOrigins resumes mirrors and sources. They use the API, which must already be served.
-func (t *tenant) resumeOrigins() {
-	for _, s := range t.list() {
-		if t.member(s) == nil { // else whoever leads it copies
-			s.CopyOrigins()
+// resumeSources resumes mirrors and sources. They use the API, which must already be served.
+func (acc *account) resumeSources() {
+	for _, s := range acc.list() {
+		if acc.replica(s) == nil { // else whoever leads it copies
+			s.StartSources()
 		}
 	}
-	t.streamEnv.Readers.Begin()
+	acc.streamEnv.Readers.Begin()
 }
 
-// recoverFolder opens the stream in a folder, and clears away what a crash has left
+// recoverDir opens the stream in a folder, and clears away what a crash has left
 // of one. Anything else stays as it is.
-func (t *tenant) recoverFolder(dir string) error {
-	what := layout.Look(t.engine.opts.FS, dir)
+func (acc *account) recoverDir(dir string) error {
+	what := layout.Look(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
 	switch {
 	case what == layout.HoldsNothing:
 		return nil
-	case what == layout.HoldsOthers && slices.Contains(layout.ReferenceDirs, path.Base(dir)):
-		t.noteForeign(dir, "has the files of a nats-server")
+	case what == layout.HoldsOthers && slices.Contains(layout.NATSDirs, path.Base(dir)):
+		acc.noteForeign(dir, "has the files of a nats-server")
 		return nil
 	case what == layout.HoldsOthers:
-		t.noteForeign(dir, "is not a stream of midge's")
+		acc.noteForeign(dir, "is not a stream of midge's")
 		return nil
 	case what == layout.HoldsRemains || deleted:
-		if err := t.clearFolder(dir); err != nil {
-			t.engine.log.Warnf("JetStream clear %s: %v", dir, err)
+		if err := acc.clearDir(dir); err != nil {
+			acc.engine.log.Warnf("JetStream clear %s: %v", dir, err)
 		}
 		return nil
 	}
-	return t.recoverStream(dir)
+	return acc.recoverStream(dir)
 }
 
 // reopenStream is recoverStream on a server that already serves: the stream's mirror or sources go on at once.
-func (t *tenant) reopenStream(dir string) error {
-	if err := t.recoverStream(dir); err != nil {
+func (acc *account) reopenStream(dir string) error {
+	if err := acc.recoverStream(dir); err != nil {
 		return err
 	}
-	for _, s := range t.listUnsorted() {
-		if s.Dir == dir && t.member(s) == nil { // else whoever leads it copies
-			s.CopyOrigins()
+	for _, s := range acc.listUnsorted() {
+		if s.Dir == dir && acc.replica(s) == nil { // else whoever leads it copies
+			s.StartSources()
 		}
 	}
 	return nil
 }
 
-func (t *tenant) recoverStream(dir string) error {
-	e, name := t.engine, path.Base(dir)
+func (acc *account) recoverStream(dir string) error {
+	e, name := acc.engine, path.Base(dir)
 	meta, damaged, err := layout.ReadStream(e.opts.FS, dir)
 	if damaged {
-		e.log.Warnf("JetStream stream '%s > %s': one of two copies of the configuration is damaged", t.name, name)
+		e.log.Warnf("JetStream stream '%s > %s': one of two copies of the configuration is damaged", acc.name, name)
 	}
-	if sh := e.shared.Load(); sh != nil && meta != nil && sh.regroup.HoldBack(t.name, dir, meta) {
+	if ce := e.cluster.Load(); ce != nil && meta != nil && ce.regroup.HoldBack(acc.name, dir, meta) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	s := stream.New(t.streamEnv, meta.Config, meta.Created, dir)
-	if s.Group = meta.Group; meta.Former != nil && e.shared.Load() == nil {
+	s := stream.New(acc.streamEnv, meta.Config, meta.Created, dir)
+	if s.Group = meta.Group; meta.Migrated != nil && e.cluster.Load() == nil {
 		if err := s.Save(meta.Config); err != nil { // there are no others to wait for
 			return err
 		}
 	}
-	if t.holdUnconfirmed(s, meta) {
+	if acc.holdUnconfirmed(s, meta) {
 		return nil
 	}
-	if l := t.listing(meta.Name); meta.Group != "" && (l == nil || l.Group != "" || l.Deletes(identity(s)) || !slices.Contains(l.Members, e.opts.ServerName)) || l != nil && l.Group != "" && l.ID == identity(s) {
-		return t.recoverMember(s, l)
+	if a := acc.assignment(meta.Name); meta.Group != "" && (a == nil || a.Group != "" || a.Deletes(identity(s)) || !slices.Contains(a.Members, e.opts.ServerName)) || a != nil && a.Group != "" && a.ID == identity(s) {
+		return acc.recoverReplica(s, a)
 	}
 	s.Group = ""
-	if err := t.findConflict(s); err != nil {
+	if err := acc.findConflict(s); err != nil {
 		return err
 	}
 	if err := s.Open(meta.Config); err != nil {
 		return err
 	}
 	if err = s.RecoverConsumers(); err == nil {
-		err = t.listUnlisted(s)
+		err = acc.listUnassignedStreams(s)
 	}
 	if err != nil {
 		for _, c := range s.SortedConsumers() {
 			c.Close()
 		}
-		return errors.Join(err, t.closeUnstarted(s))
+		return errors.Join(err, acc.closeUnstarted(s))
 	}
 	s.Start()
 	if err := s.Serve(); err != nil {
 		return err
 	}
-	t.registerStream(s)
+	acc.registerStream(s)
 	err = s.Call(s.Resume)
 	s.Messages.(*file.Store).CloseIdleFiles() // thousands of streams are opened before any is used
 	return err

@@ -26,11 +26,11 @@ func TestReopenOnFullDisk(t *testing.T) {
 			}
 			return nil
 		})
-		tenant := b.engine.tenantList()[0]
+		tenant := b.engine.accountList()[0]
 		fail := func() {
 			full.Store(true)
 			tenant.change.Lock()
-			tenant.reopenCopy(tenant.stream("S"))
+			tenant.reopenReplica(tenant.stream("S"))
 			tenant.change.Unlock()
 			if tenant.stream("S") != nil || tenant.offlineReason("S") == "" {
 				t.Fatal("the stream is opened on a full disk")

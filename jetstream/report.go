@@ -15,13 +15,13 @@ func (e *Engine) stats() api.ServerStats {
 		Memory: uint64(max(e.memory.Load(), 0)), Storage: uint64(max(e.disk.Load(), 0)),
 		API: api.Stats{Level: api.Level, Total: e.apiTotal.Load(), Errors: e.apiErrors.Load()},
 	}
-	if sh := e.shared.Load(); sh != nil {
-		st.HAAssets = sh.copies.Count() + 1 // with the list of streams
+	if ce := e.cluster.Load(); ce != nil {
+		st.HAAssets = ce.replicas.Count() + 1 // with the list of streams
 	}
-	for _, t := range e.tenantList() {
+	for _, acc := range e.accountList() {
 		st.Accounts++
-		st.ReservedMemory += uint64(t.reservedHere(api.MemoryStorage))
-		st.ReservedStorage += uint64(t.reservedHere(api.FileStorage))
+		st.ReservedMemory += uint64(acc.reservedHere(api.MemoryStorage))
+		st.ReservedStorage += uint64(acc.reservedHere(api.FileStorage))
 	}
 	return st
 }
@@ -44,15 +44,15 @@ func (e *Engine) Varz() api.Varz {
 // Jsz returns the /jsz page. [J-57]
 func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.opts.Limits.Shown(), Meta: e.metaGroup()}
-	tenants := e.tenantList()
-	slices.SortFunc(tenants, func(a, b *tenant) int { return cmp.Compare(a.name, b.name) })
+	tenants := e.accountList()
+	slices.SortFunc(tenants, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
 	led := 0
-	for _, t := range tenants {
-		for _, s := range t.list() {
+	for _, acc := range tenants {
+		for _, s := range acc.list() {
 			st := s.Messages.State()
 			p.Streams++
 			led += s.NumVisible()
-			p.Consumers += s.NumVisible() + t.member(s).NumFollowing()
+			p.Consumers += s.NumVisible() + acc.replica(s).NumFollowing()
 			p.Messages += st.Messages
 			p.Bytes += st.Bytes
 			if at := st.LastSync.UTC(); s.Dir != "" && (p.LastSync == nil || at.Before(*p.LastSync)) {
@@ -69,7 +69,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 		return p
 	}
 	if o.Account != "" {
-		tenants = slices.DeleteFunc(tenants, func(t *tenant) bool { return t.name != o.Account })
+		tenants = slices.DeleteFunc(tenants, func(acc *account) bool { return acc.name != o.Account })
 	} else if !o.Accounts && !o.Streams && !o.Consumers {
 		return p
 	} else {
@@ -79,27 +79,27 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 		from := min(max(o.Offset, 0), len(tenants))
 		tenants = tenants[from : from+min(o.Limit, len(tenants)-from)] // from+o.Limit may overflow
 	}
-	for _, t := range tenants {
-		p.Details = append(p.Details, t.detail(o))
+	for _, acc := range tenants {
+		p.Details = append(p.Details, acc.detail(o))
 	}
 	return p
 }
 
 // detail returns one account of the page.
-func (t *tenant) detail(o api.JszOptions) *api.AccountDetail {
-	u := t.usageHere(0)
-	d := &api.AccountDetail{Name: t.account.DisplayName(), ID: t.name, ServerStats: api.ServerStats{
+func (acc *account) detail(o api.JszOptions) *api.AccountDetail {
+	u := acc.usageHere(0)
+	d := &api.AccountDetail{Name: acc.core.DisplayName(), ID: acc.name, ServerStats: api.ServerStats{
 		Memory: u.Memory, Storage: u.Storage, ReservedMemory: u.ReservedMemory, ReservedStorage: u.ReservedStorage,
-		API: api.Stats{Level: api.Level, Total: t.apiTotal.Load(), Errors: t.apiErrors.Load()},
+		API: api.Stats{Level: api.Level, Total: acc.apiTotal.Load(), Errors: acc.apiErrors.Load()},
 	}}
 	if !o.Streams && !o.Consumers {
 		return d
 	}
-	for _, s := range t.list() {
-		if o.StreamLeaderOnly && !t.leads(s) {
+	for _, s := range acc.list() {
+		if o.StreamLeaderOnly && !acc.leads(s) {
 			continue
 		}
-		if sd := t.streamDetail(s, o); sd != nil {
+		if sd := acc.streamDetail(s, o); sd != nil {
 			d.Streams = append(d.Streams, sd)
 		}
 	}
@@ -107,16 +107,16 @@ func (t *tenant) detail(o api.JszOptions) *api.AccountDetail {
 }
 
 // streamDetail returns one stream of the page, nil if it is gone.
-func (t *tenant) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDetail {
+func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDetail {
 	var info api.StreamInfo
 	if s.Describe(&info, nil, nil) != nil {
 		return nil
 	}
-	s.DescribeOrigins(&info)
-	info.State.Consumers += t.member(s).NumFollowing()
+	s.DescribeSources(&info)
+	info.State.Consumers += acc.replica(s).NumFollowing()
 	d := &api.StreamDetail{
 		Name: s.Name, Created: s.Created, State: info.State, Mirror: info.Mirror, Sources: info.Sources,
-		Cluster: t.clusterInfo(s), Sync: s.SyncInfo(),
+		Cluster: acc.clusterInfo(s), Sync: s.SyncInfo(),
 	}
 	if o.Raft {
 		d.Group = d.Cluster.Group
@@ -136,11 +136,11 @@ func (t *tenant) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDet
 	if err != nil {
 		return nil
 	}
-	if len(consumers) == 0 && t.member(s).NumFollowing() > 0 {
+	if len(consumers) == 0 && acc.replica(s).NumFollowing() > 0 {
 		consumers = s.DescribeFollowing()
 	}
 	for _, i := range consumers {
-		if t.engine.shared.Load() != nil {
+		if acc.engine.cluster.Load() != nil {
 			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, identity(s))
 		}
 		if d.Group != "" && i.Cluster.Group != "" {
@@ -165,37 +165,37 @@ func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
 
 // findProblems is Health for what is open or offline on this server.
 func (e *Engine) findProblems(account, stream, consumer string) []api.HealthProblem {
-	if list := append(e.listProblems(), e.standby.Problems(account)...); len(list) > 0 {
+	if list := append(e.metaProblems(), e.standby.Problems(account)...); len(list) > 0 {
 		return list
 	}
 	if account == "" {
 		var list []api.HealthProblem
-		for _, t := range e.tenantList() {
-			list = append(list, t.healthProblems()...)
+		for _, acc := range e.accountList() {
+			list = append(list, acc.healthProblems()...)
 		}
-		return append(list, e.takeover.HealthProblems()...)
+		return append(list, e.migration.HealthProblems()...)
 	}
-	t := e.tenant(account)
-	if t == nil {
+	acc := e.account(account)
+	if acc == nil {
 		return []api.HealthProblem{{Type: "ACCOUNT", Account: account, Text: fmt.Sprintf("JetStream account %q not found", account), Missing: true}}
 	}
 	if stream == "" {
-		return t.healthProblems()
+		return acc.healthProblems()
 	}
-	s := t.stream(stream)
+	s := acc.stream(stream)
 	if s == nil {
-		if why := t.offlineReason(stream); why != "" {
-			return t.healthProblems()
+		if why := acc.offlineReason(stream); why != "" {
+			return acc.healthProblems()
 		}
 		return []api.HealthProblem{{
 			Type: "STREAM", Account: account, Stream: stream, Missing: true,
 			Text: fmt.Sprintf("JetStream stream %q not found on account %q", stream, account),
 		}}
 	}
-	if list := t.streamProblems(s); len(list) > 0 || consumer == "" {
+	if list := acc.streamProblems(s); len(list) > 0 || consumer == "" {
 		return list
 	}
-	found := slices.Contains(t.member(s).ListFollowing(), consumer)
+	found := slices.Contains(acc.replica(s).ListFollowing(), consumer)
 	if err := s.Inspect(func() { found = found || s.Consumer(consumer) != nil }); err != nil || !found {
 		return []api.HealthProblem{{
 			Type: "CONSUMER", Account: account, Stream: stream, Consumer: consumer, Missing: true,
@@ -206,21 +206,21 @@ func (e *Engine) findProblems(account, stream, consumer string) []api.HealthProb
 }
 
 // healthProblems returns what is wrong with an account's streams.
-func (t *tenant) healthProblems() []api.HealthProblem {
+func (acc *account) healthProblems() []api.HealthProblem {
 	var list []api.HealthProblem
-	t.mu.RLock()
-	for name := range t.offline {
+	acc.mu.RLock()
+	for name := range acc.offline {
 		list = append(list, api.HealthProblem{
-			Type: "STREAM", Account: t.name, Stream: name, Text: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered", t.name, name),
+			Type: "STREAM", Account: acc.name, Stream: name, Text: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered", acc.name, name),
 		})
 	}
-	for _, why := range t.foreign {
-		list = append(list, api.HealthProblem{Type: "ACCOUNT", Account: t.name, Text: why + " and is left alone", Notice: true})
+	for _, why := range acc.foreign {
+		list = append(list, api.HealthProblem{Type: "ACCOUNT", Account: acc.name, Text: why + " and is left alone", Notice: true})
 	}
-	t.mu.RUnlock()
+	acc.mu.RUnlock()
 	slices.SortFunc(list, func(a, b api.HealthProblem) int { return cmp.Compare(a.Stream, b.Stream) })
-	for _, s := range t.list() {
-		list = append(list, t.streamProblems(s)...)
+	for _, s := range acc.list() {
+		list = append(list, acc.streamProblems(s)...)
 	}
 	return list
 }

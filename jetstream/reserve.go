@@ -25,11 +25,11 @@ const (
 	reserveChunkBytes = 256 << 10
 )
 
-// Remedy is what the log and /healthz tell the operator of a full disk.
-const Remedy = "free space on it, or purge or delete a stream"
+// DiskFullRemedy is what the log and /healthz tell the operator of a full disk.
+const DiskFullRemedy = "free space on it, or purge or delete a stream"
 
-// ReserveOptions describe a reserve.
-type ReserveOptions struct {
+// reserveOptions describe a reserve.
+type reserveOptions struct {
 	FS  vfs.FS
 	Dir string
 	Log core.Logger
@@ -42,10 +42,10 @@ type ReserveOptions struct {
 	Changed func()
 }
 
-// Reserve is the space that is held back on a disk. Any goroutine may use it.
-type Reserve struct {
+// reserve is the space that is held back on a disk. Any goroutine may use it.
+type reserve struct {
 	// Immutable after construction.
-	opt  ReserveOptions
+	opt  reserveOptions
 	name string
 
 	gone    atomic.Bool           // a write has found no space, and the file is not whole again
@@ -64,17 +64,17 @@ type Reserve struct {
 	lastWritten int64 // written at the last Update
 }
 
-// NewReserve returns the reserve of a directory. Hold creates its file.
-func NewReserve(opt ReserveOptions) *Reserve {
-	return &Reserve{opt: opt, name: path.Join(opt.Dir, reserveFileName), size: opt.Size}
+// newReserve returns the reserve of a directory. Hold creates its file.
+func newReserve(opt reserveOptions) *reserve {
+	return &reserve{opt: opt, name: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
 
 // Refuse notes why a message was not stored.
-func (r *Reserve) Refuse(err error) { r.refused.Store(&err) }
+func (r *reserve) Refuse(err error) { r.refused.Store(&err) }
 
 // Update is called each second. It logs when messages begin to be refused and when that ends, and
 // restores the reserve as far as there is space.
-func (r *Reserve) Update() {
+func (r *reserve) Update() {
 	r.logRefusals()
 	written := r.written.Load()
 	if r.growFor(written-r.lastWritten) || r.gone.Load() {
@@ -84,14 +84,14 @@ func (r *Reserve) Update() {
 	r.forgetTaken()
 }
 
-func (r *Reserve) logRefusals() {
+func (r *reserve) logRefusals() {
 	cause := r.refused.Swap(nil)
 	full := r.IsFull() || cause != nil && vfs.NoRoom(*cause)
 	switch refuses := full || cause != nil; {
 	case refuses == r.told:
 		return
 	case full:
-		r.opt.Log.Warnf("JetStream: the disk is full, messages are refused: %s", Remedy)
+		r.opt.Log.Warnf("JetStream: the disk is full, messages are refused: %s", DiskFullRemedy)
 	case refuses:
 		r.opt.Log.Warnf("JetStream: messages are refused: %v", *cause)
 	default:
@@ -103,7 +103,7 @@ func (r *Reserve) logRefusals() {
 // growFor reports whether the reserve is to grow after a second in which some bytes were written. A
 // cluster cannot take back what is under way when something else fills the disk, and that is less
 // than it writes in a second.
-func (r *Reserve) growFor(written int64) bool {
+func (r *reserve) growFor(written int64) bool {
 	if r.opt.Free == nil || written < r.left.Load()/2 || r.IsFull() {
 		return false
 	}
@@ -115,7 +115,7 @@ func (r *Reserve) growFor(written int64) bool {
 }
 
 // IsMissing reports whether there is no reserve yet.
-func (r *Reserve) IsMissing() bool {
+func (r *reserve) IsMissing() bool {
 	f, err := r.opt.FS.Open(r.name)
 	if err == nil {
 		err = f.Close()
@@ -125,7 +125,7 @@ func (r *Reserve) IsMissing() bool {
 
 // Hold creates the reserve or restores it, as far as there is space. If that fails for another
 // reason, the server does without.
-func (r *Reserve) Hold() {
+func (r *reserve) Hold() {
 	defer r.look()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,7 +137,7 @@ func (r *Reserve) Hold() {
 	}
 }
 
-func (r *Reserve) fillLocked() (err error) {
+func (r *reserve) fillLocked() (err error) {
 	f, err := r.opt.FS.Open(r.name)
 	if errors.Is(err, vfs.ErrNotExist) {
 		f, err = r.opt.FS.Create(r.name)
@@ -187,7 +187,7 @@ const (
 
 // release gives up space for a write of some bytes, and reports whether it could. It gives no more than
 // that, since whatever has filled the disk may take all that it finds.
-func (r *Reserve) release(need int) bool {
+func (r *reserve) release(need int) bool {
 	defer r.look()
 	r.mu.Lock()
 	defer r.mu.Unlock()

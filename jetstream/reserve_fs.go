@@ -3,15 +3,15 @@ package jetstream
 import "github.com/midge-nats/midge/jetstream/vfs"
 
 // FS returns the disk with calls that take from the reserve when they find no space.
-func (r *Reserve) FS() vfs.FS { return &reserveFS{r.opt.FS, r} }
+func (r *reserve) FS() vfs.FS { return &reserveFS{r.opt.FS, r} }
 
 type reserveFS struct {
 	vfs.FS
-	reserve *Reserve
+	reserve *reserve
 }
 
 // retry repeats a call that needs little space for as long as the reserve has any.
-func (r *Reserve) retry(call func() error) error {
+func (r *reserve) retry(call func() error) error {
 	err := call()
 	for vfs.NoRoom(err) && r.release(0) {
 		err = call()
@@ -50,7 +50,7 @@ func (d *reserveFS) MkdirAll(name string) error {
 
 type reserveFile struct {
 	vfs.File
-	reserve *Reserve
+	reserve *reserve
 }
 
 // WriteAt implements vfs.File.

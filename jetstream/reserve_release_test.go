@@ -16,7 +16,7 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk := &vfs.Faults{FS: mem}
-	r := NewReserve(ReserveOptions{FS: disk, Dir: "data", Size: size, Log: new(testutil.Log)})
+	r := newReserve(reserveOptions{FS: disk, Dir: "data", Size: size, Log: new(testutil.Log)})
 	r.Hold()
 	f, err := r.FS().Create("data/file")
 	if err != nil {
@@ -50,7 +50,7 @@ func TestHeadroom(t *testing.T) {
 		t.Fatal(err)
 	}
 	free, changes := int64(20<<20), 0
-	r := NewReserve(ReserveOptions{
+	r := newReserve(reserveOptions{
 		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
 		Free: func() int64 { return free }, Used: func() int64 { return 80<<20 - free }, Changed: func() { changes++ },
 	})

@@ -33,10 +33,10 @@ type diskSpace struct {
 }
 
 // IsFull reports whether the server has to refuse new messages.
-func (r *Reserve) IsFull() bool { return r.space.full.Load() }
+func (r *reserve) IsFull() bool { return r.space.full.Load() }
 
 // Admits reports whether the leader of a stream may accept messages of size bytes that it has not written yet.
-func (r *Reserve) Admits(size int64) bool {
+func (r *reserve) Admits(size int64) bool {
 	s := &r.space
 	if r.opt.Free == nil || s.full.Load() {
 		return !s.full.Load()
@@ -50,7 +50,7 @@ func (r *Reserve) Admits(size int64) bool {
 
 // Takes reports whether there is space for size bytes that are written twice, and counts them if so. It
 // goes on where Admits has stopped, into the reserve, for what a leader has admitted already.
-func (r *Reserve) Takes(size int) bool {
+func (r *reserve) Takes(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
 	written := r.written.Load()
@@ -69,7 +69,7 @@ func (r *Reserve) Takes(size int) bool {
 }
 
 // stayFull has the disk count as full for some calls of Update, whatever is free.
-func (r *Reserve) stayFull(updates int) {
+func (r *reserve) stayFull(updates int) {
 	r.space.mu.Lock()
 	r.space.refusing = max(r.space.refusing, updates)
 	r.space.mu.Unlock()
@@ -77,7 +77,7 @@ func (r *Reserve) stayFull(updates int) {
 }
 
 // forgetTaken lets promises expire: some are never used, as for entries that the log rejects.
-func (r *Reserve) forgetTaken() {
+func (r *reserve) forgetTaken() {
 	r.space.mu.Lock()
 	r.space.taken /= 2
 	r.space.refusing = max(r.space.refusing-1, 0)
@@ -85,7 +85,7 @@ func (r *Reserve) forgetTaken() {
 	r.look()
 }
 
-func (r *Reserve) lookIfDue(promised int64) {
+func (r *reserve) lookIfDue(promised int64) {
 	if at := r.written.Load() + promised; at >= r.space.nextLook.Load() {
 		r.look()
 		r.space.nextLook.Store(at + lookBytes)
@@ -93,7 +93,7 @@ func (r *Reserve) lookIfDue(promised int64) {
 }
 
 // look finds out how much space there is.
-func (r *Reserve) look() {
+func (r *reserve) look() {
 	s := &r.space
 	s.mu.Lock()
 	free, full := int64(math.MaxInt64/2), s.refusing > 0

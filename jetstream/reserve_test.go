@@ -117,7 +117,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 		vfs.ErrNoSpace: "the disk is full", syscall.EDQUOT: "the disk is full", syscall.EMFILE: "too many open files", syscall.ENOMEM: "cannot allocate memory",
 	} {
 		log := new(testutil.Log)
-		r := NewReserve(ReserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
+		r := newReserve(reserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
 			r.Refuse(fmt.Errorf("%w: %w", store.ErrFull, cause))
 			r.Update()

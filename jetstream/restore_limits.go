@@ -9,19 +9,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A restore that finds no room checks again for between one and three times roomTimeout. Replicas
+// A restore that finds no room checks again for between one and three times spaceTimeout. Replicas
 // of a stream that was just deleted go meanwhile. Restores that compete for the room give up at
 // different times, so that one of them gets it.
 const (
-	roomTimeout = 250 * time.Millisecond
-	restorePoll = 20 * time.Millisecond
+	spaceTimeout = 250 * time.Millisecond
+	restorePoll  = 20 * time.Millisecond
 )
 
 // restoreLimits holds what an archive brings to the limits of publishes and of new consumers. It
 // implements takeover.Limits.
 type restoreLimits struct {
-	tenant *tenant
-	stream *stream.Stream
+	account *account
+	stream  *stream.Stream
 
 	// unreplicated is this restore's part of tenant.unreplicated, in bytes.
 	unreplicated int64
@@ -32,21 +32,21 @@ type restoreLimits struct {
 
 // AdmitBytes implements takeover.Limits.
 func (l *restoreLimits) AdmitBytes(size int64) error {
-	t, c := l.tenant, l.stream.Config()
+	acc, c := l.account, l.stream.Config()
 	others := int64(l.stream.Messages.State().Bytes) * int64(c.Replicas-1)
-	t.unreplicated.Add(c, others-l.unreplicated)
+	acc.unreplicated.Add(c, others-l.unreplicated)
 	l.unreplicated = others
 
-	err := t.checkStorage(c, size, l.notHere)
+	err := acc.checkStorage(c, size, l.notHere)
 	if err == nil {
 		return nil
 	}
-	if t.engine.shared.Load() == nil && t.uploads.Load() == 1 {
+	if acc.engine.cluster.Load() == nil && acc.uploads.Load() == 1 {
 		return err
 	}
-	for deadline := time.Now().Add(roomTimeout + rand.N(2*roomTimeout)); time.Now().Before(deadline) && t.pause(restorePoll); {
+	for deadline := time.Now().Add(spaceTimeout + rand.N(2*spaceTimeout)); time.Now().Before(deadline) && acc.pause(restorePoll); {
 		l.elsewhere = nil
-		if err = t.checkStorage(c, size, l.notHere); err == nil {
+		if err = acc.checkStorage(c, size, l.notHere); err == nil {
 			return nil
 		}
 	}
@@ -56,13 +56,13 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 // notHere returns the account's bytes in a tier that are on other servers, or will be.
 func (l *restoreLimits) notHere(tier int) int64 {
 	if l.elsewhere == nil {
-		l.elsewhere = new(l.tenant.usageElsewhere())
+		l.elsewhere = new(l.account.usageElsewhere())
 	}
 	kind, stored := l.stream.Config().Storage, l.elsewhere[tier].Storage
 	if kind == api.MemoryStorage {
 		stored = l.elsewhere[tier].Memory
 	}
-	return int64(stored) + l.tenant.unreplicated.Here(tier).Of(kind)
+	return int64(stored) + l.account.unreplicated.Here(tier).Of(kind)
 }
 
 // admitTotal returns an error if the complete stream exceeds a limit, with what the other servers
@@ -76,11 +76,11 @@ func (l *restoreLimits) admitTotal() error {
 }
 
 // release stops counting the replicas in advance.
-func (l *restoreLimits) release() { l.tenant.unreplicated.Add(l.stream.Config(), -l.unreplicated) }
+func (l *restoreLimits) release() { l.account.unreplicated.Add(l.stream.Config(), -l.unreplicated) }
 
 // PrepareConsumer implements takeover.Limits.
 func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
-	env := l.tenant.consumerEnv(l.stream)
+	env := l.account.consumerEnv(l.stream)
 	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
 		cfg.Replicas = 0 // the stream may be restored with other replicas than it had
 	}
@@ -91,7 +91,7 @@ func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) err
 	if stays { // a default would delete a consumer that had none
 		cfg.InactiveThreshold = 0
 	}
-	if !l.tenant.hasRoomForConsumer(l.stream, cfg, others) {
+	if !l.account.admitsAnotherConsumer(l.stream, cfg, others) {
 		return api.ErrMaximumConsumersLimit
 	}
 	return nil
@@ -102,18 +102,18 @@ func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) erro
 	if l.stream.Consumer(name) != nil {
 		return api.ErrConsumerAlreadyExists
 	}
-	if err := l.tenant.admitConsumer(l.stream, name, cfg); err != nil {
+	if err := l.account.admitConsumer(l.stream, name, cfg); err != nil {
 		return err
 	}
 	return nil
 }
 
 // pause waits for d, and reports whether the account still has JetStream.
-func (t *tenant) pause(d time.Duration) bool {
+func (acc *account) pause(d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true
-	case <-t.quit:
+	case <-acc.quit:
 		return false
 	}
 }

@@ -89,9 +89,9 @@ func tarOf(t *testing.T, files ...tarFile) []byte {
 
 // beginRestore returns the subject for the chunks.
 func (b *bench) beginRestore(cfg streamConfig) (string, error) {
-	var a api.RestoreResponse
-	err := b.call(fmt.Sprint("STREAM.RESTORE.", cfg["name"]), map[string]any{"config": cfg, "state": map[string]any{}}, &a)
-	return a.DeliverSubject, err
+	var resp api.RestoreResponse
+	err := b.call(fmt.Sprint("STREAM.RESTORE.", cfg["name"]), map[string]any{"config": cfg, "state": map[string]any{}}, &resp)
+	return resp.DeliverSubject, err
 }
 
 // upload sends an archive and its end.
@@ -124,7 +124,7 @@ func expectNothingOfS(t *testing.T, b *bench, disk *vfs.Mem) {
 			t.Errorf("%s is left", file)
 		}
 	}
-	if u := b.engine.tenant("APP").usageHere(0); u.Storage+u.Memory != 0 || u.Consumers != 0 || b.engine.disk.Load()+b.engine.memory.Load() != 0 {
+	if u := b.engine.account("APP").usageHere(0); u.Storage+u.Memory != 0 || u.Consumers != 0 || b.engine.disk.Load()+b.engine.memory.Load() != 0 {
 		t.Errorf("the account still uses %+v", u)
 	}
 }
@@ -248,7 +248,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			u := b.engine.tenant("APP").usageHere(0)
+			u := b.engine.account("APP").usageHere(0)
 			// Restores that give up at the same moment may leave room unused.
 			if restored > 2 || restored < 2 && c.messages == 0 || u.Streams != restored || int(u.Storage)/400_000 != restored*c.messages/40 {
 				t.Errorf("%d were restored, and the account has %+v", restored, u)
@@ -338,7 +338,7 @@ func TestRestoredScheduleNeedsAValidTarget(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
 		header := headerBlock("Nats-Schedule", "@every 1h", "Nats-Schedule-Target", target)
 		must(t, b.restore(streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_msg_schedules": true}, backupContents{messages: 1, subject: "a.1", header: header}.entries(t)))
-		s, got := b.engine.tenant("APP").stream("S"), 0
+		s, got := b.engine.account("APP").stream("S"), 0
 		must(t, s.Inspect(func() { got = len(s.Messages.Consumers()) })) // one for each schedule's next time
 		if got != want {
 			t.Errorf("target %q: %d schedules, want %d", target, got, want)
@@ -362,7 +362,7 @@ func TestRestoreOfHugeGaps(t *testing.T) {
 		must(t, b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 1 << 29, "no_erase": true}, nil))
 		for more := true; more; {
 			var err error
-			more, err = b.engine.tenant("APP").stream("S").Messages.Maintain(0)
+			more, err = b.engine.account("APP").stream("S").Messages.Maintain(0)
 			must(t, err)
 		}
 		s, err := b.streamInfo("S")

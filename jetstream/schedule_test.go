@@ -44,7 +44,7 @@ func TestScheduleOverRestarts(t *testing.T) {
 		must(t, b.call("STREAM.PURGE.S", nil, nil))
 		restart(2 * time.Hour)
 		made("when the schedule is gone", 0)
-		if list := b.engine.tenant("APP").stream("S").Messages.Consumers(); len(list) != 0 {
+		if list := b.engine.account("APP").stream("S").Messages.Consumers(); len(list) != 0 {
 			t.Errorf("what it kept is left: %q", list)
 		}
 	})

@@ -46,7 +46,7 @@ func TestIdleStreamTellsOfDamage(t *testing.T) {
 		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
 		<-time.After(time.Minute)
 		rot(disk, "second")
-		if err := b.engine.tenantList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
+		if err := b.engine.accountList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
 			t.Fatalf("the damaged message is read with %v", err)
 		}
 		found := time.Now()
@@ -63,7 +63,7 @@ func TestPublishEndsTheSlowPace(t *testing.T) {
 		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
 		<-time.After(time.Minute + time.Second/2) // just after a tick for idle streams
 		rot(disk, "second")
-		if err := b.engine.tenantList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
+		if err := b.engine.accountList()[0].stream("S").Messages.Load(2, new(store.Record)); !errors.Is(err, store.ErrLost) {
 			t.Fatalf("the damaged message is read with %v", err)
 		}
 		_, err := b.put("a", "fourth")

@@ -27,7 +27,7 @@ func (r *request) identifyStream(s *stream.Stream) *api.Error {
 	if copied := protocol.HeaderValue(r.header, api.StreamIdentityHeader); len(copied) > 0 && string(copied) != own {
 		return api.ErrConsumerStreamIdentityMismatch.With(own)
 	}
-	r.answerHeader = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": " + own + "\r\n\r\n")
+	r.responseHeader = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": " + own + "\r\n\r\n")
 	return nil
 }
 
@@ -66,7 +66,7 @@ func resumeFeed(s *stream.Stream, c *consumer.Consumer, asked *api.ConsumerConfi
 		}
 	}
 	floor, start := c.RestartAs(asked)
-	s.ReleaseCopied(c, floor+1, start)
+	s.ReleaseSourced(c, floor+1, start)
 	return c.Info(), nil
 }
 
@@ -82,7 +82,7 @@ func resetTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (ui
 	}
 	seq, err := c.Reset(seq)
 	if err == nil {
-		s.ReleaseCopied(c, floor+1, seq)
+		s.ReleaseSourced(c, floor+1, seq)
 	}
 	return seq, err
 }

@@ -25,8 +25,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// StandbyOptions are what a server needs to know whether it stands by. All but InUse are required.
-type StandbyOptions struct {
+// standbyOptions are what a server needs to know whether it stands by. All but InUse are required.
+type standbyOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // of its streams
@@ -50,7 +50,7 @@ const standbyFileName = "leader"
 
 // Standby is what a server knows of who serves streams. Its methods may be called by any goroutine.
 type Standby struct {
-	opt      StandbyOptions
+	opt      standbyOptions
 	made     time.Time     // when New was called; immutable
 	replaced chan struct{} // closed when another one leads
 
@@ -62,8 +62,8 @@ type Standby struct {
 	rivals map[string]*rival // others that serve as well, by name
 }
 
-// NewStandby returns a server that has not claimed anything yet.
-func NewStandby(opt StandbyOptions) *Standby {
+// newStandby returns a server that has not claimed anything yet.
+func newStandby(opt standbyOptions) *Standby {
 	return &Standby{opt: opt, made: time.Now().UTC(), replaced: make(chan struct{})}
 }
 
@@ -280,10 +280,10 @@ type rival struct {
 	logged bool      // it has been logged
 }
 
-// rivalPatience is how long a server may take until it stands by.
-const rivalPatience = 2 * time.Second
+// rivalTimeout is how long a server may take until it stands by.
+const rivalTimeout = 2 * time.Second
 
-func (r *rival) staysTooLong() bool { return time.Since(r.since) >= rivalPatience }
+func (r *rival) staysTooLong() bool { return time.Since(r.since) >= rivalTimeout }
 
 func rivalText(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: two answer the same calls. Take jetstream out of its configuration", server)

@@ -18,7 +18,7 @@ func (s *Standby) leaderIs() string {
 }
 
 func newServer(disk vfs.FS) *Standby {
-	return NewStandby(StandbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), Claimed: func() {}})
+	return newStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), Claimed: func() {}})
 }
 
 // A server stands by for the one that has had streams longest, in whatever order it
@@ -64,7 +64,7 @@ func TestLeaderComplains(t *testing.T) {
 		if e.NoteClaim("other", early) || len(e.Problems("")) != 0 {
 			t.Errorf("with one that has just come: %+v", e.Problems(""))
 		}
-		<-time.After(rivalPatience)
+		<-time.After(rivalTimeout)
 		if e.NoteClaim("other", early) || len(e.Problems("")) != 1 {
 			t.Errorf("with two that serve: %+v", e.Problems(""))
 		}

@@ -9,31 +9,31 @@ import (
 type Tiers map[string]api.AccountLimits
 
 // setLimits sets what the account may store; tiers may be nil.
-func (t *tenant) setLimits(l api.AccountLimits, tiers Tiers) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.limits, t.tiers = l, tiers
+func (acc *account) setLimits(l api.AccountLimits, tiers Tiers) {
+	acc.mu.Lock()
+	defer acc.mu.Unlock()
+	acc.limits, acc.tiers = l, tiers
 	if tiers != nil {
-		t.limits = tiers[api.TierName(1)]
+		acc.limits = tiers[api.TierName(1)]
 	}
 }
 
 // tier returns the limits for streams with this replica count, and how many streams count against
 // them.
-func (t *tenant) tier(replicas int) (l api.AccountLimits, streams int, err *api.Error) {
-	c, by := &api.StreamConfig{Replicas: replicas}, t.accounting()
-	t.eachConfig(func(other *api.StreamConfig) bool {
+func (acc *account) tier(replicas int) (l api.AccountLimits, streams int, err *api.Error) {
+	c, by := &api.StreamConfig{Replicas: replicas}, acc.accounting()
+	acc.eachConfig(func(other *api.StreamConfig) bool {
 		if by.Together(c, other) {
 			streams++
 		}
 		return true
 	})
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	if t.tiers == nil {
-		return t.limits, streams, nil
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	if acc.tiers == nil {
+		return acc.limits, streams, nil
 	}
-	l, found := t.tiers[api.TierName(replicas)]
+	l, found := acc.tiers[api.TierName(replicas)]
 	if !found {
 		return l, 0, api.ErrNoLimits
 	}
@@ -41,38 +41,38 @@ func (t *tenant) tier(replicas int) (l api.AccountLimits, streams int, err *api.
 }
 
 // limitsOf returns the limits for a stream that exists, and their tier: 0 for those of the whole account.
-func (t *tenant) limitsOf(replicas int) (l api.AccountLimits, tier int) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	if t.tiers == nil {
-		return t.limits, 0
+func (acc *account) limitsOf(replicas int) (l api.AccountLimits, tier int) {
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	if acc.tiers == nil {
+		return acc.limits, 0
 	}
-	if l, found := t.tiers[api.TierName(replicas)]; found {
+	if l, found := acc.tiers[api.TierName(replicas)]; found {
 		return l, max(replicas, 1)
 	}
-	return t.limits, 0
+	return acc.limits, 0
 }
 
-func (t *tenant) accounting() api.Accounting {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return api.Accounting{Tiers: t.tiers != nil}
+func (acc *account) accounting() api.Accounting {
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	return api.Accounting{Tiers: acc.tiers != nil}
 }
 
 // usageByTier returns the account's usage in total and by tier; tiers is nil if it has none.
 // [jetstream-api.md 4] [JC-60] [JC-65]
-func (t *tenant) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
-	others := t.usageElsewhere()
+func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
+	others := acc.usageElsewhere()
 	sum := func(tier int) api.Usage {
-		here, there := t.usageHere(tier), others[tier]
+		here, there := acc.usageHere(tier), others[tier]
 		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}
-		t.eachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
+		acc.eachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
 		return u
 	}
 	all = sum(0)
-	t.mu.RLock()
-	whole, limits := t.limits, t.tiers
-	t.mu.RUnlock()
+	acc.mu.RLock()
+	whole, limits := acc.limits, acc.tiers
+	acc.mu.RUnlock()
 	if limits == nil {
 		all.Limits = whole
 		return all, nil

@@ -335,15 +335,15 @@ func (b *bench) createConsumer(stream string, cfg map[string]any) error {
 }
 
 func (b *bench) consumerInfo(stream, name string) (*api.ConsumerInfo, error) {
-	var a api.ConsumerResponse
-	err := b.call("CONSUMER.INFO."+stream+"."+name, nil, &a)
-	return a.ConsumerInfo, err
+	var resp api.ConsumerResponse
+	err := b.call("CONSUMER.INFO."+stream+"."+name, nil, &resp)
+	return resp.ConsumerInfo, err
 }
 
 func (b *bench) streamInfo(name string) (*api.StreamInfo, error) {
-	var a api.StreamInfoResponse
-	err := b.call("STREAM.INFO."+name, nil, &a)
-	return &a.StreamInfo, err
+	var resp api.StreamInfoResponse
+	err := b.call("STREAM.INFO."+name, nil, &resp)
+	return &resp.StreamInfo, err
 }
 
 // fetch pulls up to n messages that are there. What is no message ends it.

@@ -248,7 +248,7 @@ func TestDisksFilledByOthers(t *testing.T) {
 				v.fill()
 			}
 			c.await("the log names the way out", func(ctx context.Context) error {
-				if !strings.Contains(c.logs[0].String(), jetstream.Remedy) {
+				if !strings.Contains(c.logs[0].String(), jetstream.DiskFullRemedy) {
 					return errors.Join(errors.New("it does not"), c.publish(ctx, "BIG", 64<<10))
 				}
 				return nil
@@ -258,9 +258,9 @@ func TestDisksFilledByOthers(t *testing.T) {
 				c.restartAll()
 			}
 			c.awaitRefusal()
-			c.awaitHealth(0, http.StatusOK, jetstream.Remedy)
+			c.awaitHealth(0, http.StatusOK, jetstream.DiskFullRemedy)
 			if x.servers == 1 {
-				if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), jetstream.Remedy) {
+				if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), jetstream.DiskFullRemedy) {
 					t.Errorf("a new stream on the full disk: %v", err)
 				}
 			}
@@ -294,7 +294,7 @@ func TestOneDiskOfThreeIsFull(t *testing.T) {
 	full := c.findLeader()
 	c.volumes[full].fill()
 	c.store("BIG", 400)
-	c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.Remedy)
+	c.awaitHealth(full, http.StatusServiceUnavailable, jetstream.DiskFullRemedy)
 	c.await("purge", c.purge)
 	c.awaitRecovery()
 }

@@ -37,7 +37,7 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		SyncInterval: opts.SyncInterval, SyncAlways: syncsAlways(opts), Strict: opts.JetStreamStrict || opts.ConfigFile == "",
 		Limits: api.AssetLimits(opts.JetStreamLimits), ServerName: s.Name(), Lifecycle: opts.JetStreamLifecycle, MaxPayload: int64(opts.MaxPayload),
 		ReserveBytes: reserveBytes, Claimed: s.system.PublishStatsz, FullAddresses: opts.FeatureFlags[fullAcks],
-		MaxCalls: int(opts.JetStreamRequestQueueLimit), MaxQuestions: int(opts.JetStreamInfoQueueLimit),
+		MaxRequests: int(opts.JetStreamRequestQueueLimit), MaxInfoRequests: int(opts.JetStreamInfoQueueLimit),
 		MaxBufferedMsgs: opts.StreamMaxBufferedMsgs, MaxBufferedBytes: int(opts.StreamMaxBufferedSize),
 		Restart: func() { s.broker.Go("restart JetStream", s.restartStreams) },
 	}

@@ -38,8 +38,8 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 // routeLeft tells the groups of replicated streams that a server is gone, so that they elect
 // new leaders at once.
 func (s *Server) routeLeft(server string) {
-	if e := s.jetstream.Load(); e != nil && e.Site() != nil {
-		e.Site().NoteGone(server)
+	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
+		e.Node().NoteGone(server)
 	}
 }
 

@@ -44,8 +44,12 @@ var (
 	// as descriptors; the error that it wraps says of what. Nothing was changed and
 	// the next call tries again. [J-70]
 	ErrFull = errors.New("the system has run out of what storing takes")
-	// ErrAhead: this has to wait until what is ahead has been agreed on.
-	ErrAhead = errors.New("changes of the stream are not agreed on yet")
+	// ErrUncommitted means that the operation must wait until all proposed entries are committed.
+	ErrUncommitted = errors.New("the stream has uncommitted changes")
+	// ErrAhead is the former name of ErrUncommitted.
+	//
+	// Deprecated: Use ErrUncommitted.
+	ErrAhead = ErrUncommitted
 	// ErrFailed: a write or sync has failed; the stream is read only until it
 	// is opened again. [J-70]
 	ErrFailed = errors.New("stream store is read only after a write error")

@@ -100,7 +100,7 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 func quarantineCopy(t *testing.T, from, to string) (aside string) {
 	t.Helper()
 	check(t, os.CopyFS(to+"-", os.DirFS(from)))
-	aside = must[string](t)(layout.SetAside(vfs.OS{}, to+"-"))
+	aside = must[string](t)(layout.Quarantine(vfs.OS{}, to+"-"))
 	named := to + strings.TrimPrefix(aside, to+"-")
 	check(t, os.Rename(aside, named))
 	return named

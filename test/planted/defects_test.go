@@ -9,7 +9,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 1, what: "a new stream with a first_seq is served by one copy",
-		file: "jetstream/internal/replica/member.go", old: "LastSeq < max(c.FirstSeq, 1)", new: "LastSeq == 0",
+		file: "jetstream/internal/replica/replica.go", old: "LastSeq < max(c.FirstSeq, 1)", new: "LastSeq == 0",
 		pkg: "jetstream/internal/replica", test: "TestNewStreamWaitsForItsSecondCopy", says: `served by one copy`,
 	},
 	{
@@ -19,7 +19,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 2, what: "a member that has lost power votes as if it had forgotten nothing",
-		file: "jetstream/internal/raft/group.go", old: "if g.saved.unsure {", new: "if false {",
+		file: "jetstream/internal/raft/group.go", old: "if g.saved.recovering {", new: "if false {",
 		pkg: "jetstream/internal/raft", test: "TestForgetfulMajorityElectsNobody", says: `was acknowledged before`,
 	},
 	{
@@ -30,7 +30,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 3, what: "a leader answers reads without asking whether it still leads",
-		file: "jetstream/internal/stream/effect.go", old: "s.question = s.log.ConfirmLead()", new: "",
+		file: "jetstream/internal/stream/effect.go", old: "s.readIndex = s.log.ReadIndex()", new: "",
 		pkg: "jetstream/internal/replica", test: "TestFormerLeaderAnswersNothing", says: `the former leader (reads|answers)`,
 	},
 	{
@@ -70,12 +70,12 @@ var defects = []defect{
 	},
 	{
 		invariant: 8, what: "a copy that the list does not have is deleted",
-		file: "jetstream/copies.go", old: "return errNotListed", new: "return t.discardStream(s)",
+		file: "jetstream/cluster_replicas.go", old: "return errNotAssigned", new: "return acc.discardStream(s)",
 		pkg: "test/jetstream", test: "TestLostListDeletesNothing", says: `has kept 0 messages`,
 	},
 	{
 		invariant: 8, what: "a deletion counts for every stream of that name",
-		file: "jetstream/internal/meta/directory.go", old: "l.Settings == nil && l.ID == id", new: "l.Settings == nil",
+		file: "jetstream/internal/meta/assignments.go", old: "a.StreamConfig == nil && a.ID == id", new: "a.StreamConfig == nil",
 		pkg: "test/jetstream", test: "TestDeletionIsForOneStreamOnly", says: `the first stream was deleted too`,
 	},
 	{
@@ -91,7 +91,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 10, what: "a stream with one copy moves without its messages",
-		file: "jetstream/move.go", old: `entry.Group == "" && !slices.Equal(servers, l.Members)`, new: "false",
+		file: "jetstream/cluster_move.go", old: `entry.Group == "" && !slices.Equal(servers, a.Members)`, new: "false",
 		pkg: "test/jetstream", test: "TestRemovedCopiesLeaveTheStreamWhole", says: `not on the disk of the server that has it`,
 	},
 	{
@@ -101,7 +101,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 10, what: "the only copy of a removed server is given to another one",
-		file: "jetstream/internal/cluster/registrar_system.go", old: `l.Group != "" && slices.ContainsFunc(`, new: "slices.ContainsFunc(",
+		file: "jetstream/internal/cluster/registrar_system.go", old: `a.Group != "" && slices.ContainsFunc(`, new: "slices.ContainsFunc(",
 		pkg: "test/jetstream", test: "TestStreamOfARemovedServerComesBackWhole", says: `given to a server that does not have it`,
 	},
 	{
@@ -111,7 +111,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 11, what: "streams propose nothing while the list has no leader",
-		file: "jetstream/internal/cluster/site.go", old: "return s.driver.call(f)", new: `if s.State().Leader == "" { return ErrNoLeader }; return s.driver.call(f)`,
+		file: "jetstream/internal/cluster/node.go", old: "return node.driver.call(f)", new: `if node.State().Leader == "" { return ErrNoLeader }; return node.driver.call(f)`,
 		pkg: "test/jetstream", test: "TestPublishesNeedNoLeaderOfTheList", says: `without a leader of the list a publish is answered`,
 	},
 	{
@@ -131,12 +131,12 @@ var defects = []defect{
 	},
 	{
 		invariant: 13, what: "all that a copy lacks is read for one question",
-		file: "jetstream/internal/catchup/source.go", old: "Messages(q.from, partBytes)", new: "Messages(q.from, 1<<30)",
+		file: "jetstream/internal/catchup/sender.go", old: "Messages(q.from, partBytes)", new: "Messages(q.from, 1<<30)",
 		pkg: "jetstream/internal/catchup", test: "TestStateComesInSmallParts", says: `a part has \d+ bytes`,
 	},
 	{
 		invariant: 13, what: "a leader that has paused to show its state waits for a tick",
-		file: "jetstream/internal/raft/catchup.go", old: "g.applied != asked && len(g.ahead) == 0", new: "false",
+		file: "jetstream/internal/raft/catchup.go", old: "g.applied != asked && len(g.uncommitted) == 0", new: "false",
 		pkg: "jetstream/internal/replica", test: "TestCatchingUpStallsNoPublish", says: `publish \d+ has waited`,
 	},
 	{

@@ -42,7 +42,7 @@ var faults = []fault{
 	},
 	{
 		what:  "purging a deleted account leaves its files",
-		edits: []edit{{"jetstream/reconcile.go", "if files := p.findDeleted(k, want); files != nil {", "if files := p.findDeleted(k, want); false {"}},
+		edits: []edit{{"jetstream/cluster_reconcile.go", "if files := p.findDeleted(k, want); files != nil {", "if files := p.findDeleted(k, want); false {"}},
 		seed:  1113, draws: `delete account.*purged first false`, says: `files are left`,
 	},
 	{
@@ -57,17 +57,17 @@ var faults = []fault{
 	},
 	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
-		edits: []edit{{"jetstream/copies_api.go", "&& r.shrinksToSurvivor(m, l):", "&& false:"}},
+		edits: []edit{{"jetstream/cluster_replicas_api.go", "&& r.shrinksToSurvivor(rep, a):", "&& false:"}},
 		seed:  11645, draws: `R2 file.*upper(.|\n)*east[23] is lost`, says: `STREAM.UPDATE.* fails .*10008`,
 	},
 	{
 		what:  "`/jsz` leaves out the consumers of followers",
-		edits: []edit{{"jetstream/report.go", "info.State.Consumers += t.member(s).NumFollowing()", ""}},
+		edits: []edit{{"jetstream/report.go", "info.State.Consumers += acc.replica(s).NumFollowing()", ""}},
 		seed:  20332, draws: `create stream.*R3`, says: `its replica of .*Consumers:0`,
 	},
 	{
 		what:  "a restore is checked in the tier of one replica",
-		edits: []edit{{"jetstream/api_restore.go", "if r.engine.shared.Load() == nil {", "if true {"}},
+		edits: []edit{{"jetstream/api_restore.go", "if r.engine.cluster.Load() == nil {", "if true {"}},
 		seed:  3712, draws: `tiers \[3\](.|\n)*back up`, says: `restore S\d+ is refused.*10120`,
 	},
 }

@@ -35,7 +35,7 @@ const (
 )
 
 // helpers know nothing of messaging; everything from core up may use them.
-var helpers = []string{"internal/base/bufpool", "internal/base/queue", "internal/base/redact", "internal/base/netx", "internal/logging", "internal/base/group", "core", "internal/base/token"}
+var helpers = []string{"internal/base/...", "internal/logging"}
 
 // A layer says what a package may import: packages of this module by their
 // path within it, other modules by their whole path. "x/..." is x and
@@ -50,148 +50,113 @@ type layer struct {
 // package that is not in it fails the test: give it its place. So does what is
 // allowed and not made use of.
 var graph = []layer{
-	{packages: join(helpers, "internal/pubsub/subject", "protocol"), may: []string{xsync}},
-	{packages: []string{"internal/base/textfile"}, may: []string{"internal/base/redact"}},
-	{packages: []string{"internal/pubsub/sublist"}, may: []string{"internal/pubsub/subject"}},
-	{packages: []string{"core"}, may: []string{"protocol"}},
-	{packages: []string{"core"}, may: []string{"internal/pubsub/subject", "protocol"}},
-	{packages: []string{"internal/pubsub/access"}, may: []string{"internal/pubsub/subject", "internal/pubsub/sublist", "protocol"}},
-	{packages: []string{"conf/internal/conflang"}, may: []string{"internal/base/redact", "internal/base/textfile"}},
-	{packages: []string{"conf"}, may: []string{"conf/internal/conflang", "internal/base/redact", "internal/pubsub/subject", "internal/base/textfile", jwt}},
-	{packages: []string{"cmd/midge/internal/slack"}, may: []string{"golang.org/x/sys/unix"}},
-	{packages: []string{"internal/process"}, may: []string{"conf"}},
-	{packages: []string{"internal/monitor/explain"}, may: []string{"conf", "internal/pubsub/subject"}},
-	{packages: []string{"internal/transport/websocket"}, may: join(helpers, "protocol", gobwas, compress)},
-	{packages: []string{"trace"}, may: []string{compress}},
-	{packages: []string{"internal/pubsub/drops", "core"}, may: []string{"trace"}},
+	// Floor 1.
+	{packages: helpers, may: []string{"internal/base/redact", xsync}},
 
-	{ // Core NATS: knows no configuration, no JSON, no HTTP, no protocol package.
-		packages: []string{"core"},
-		may: join(helpers, "protocol", "internal/pubsub/access", "core", "core", "core", "internal/pubsub/sublist", "internal/pubsub/subject",
-			"internal/pubsub/drops", "trace"),
-		never: []string{"net/http", "encoding/json"},
-	},
+	// Floor 2: subjects, the wire, the configuration and traces.
+	{packages: []string{"protocol", "internal/pubsub/subject"}},
+	{packages: []string{"internal/pubsub/..."}, may: []string{"internal/pubsub/...", "protocol", "trace"}},
+	{packages: []string{"conf/..."}, may: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", jwt)},
+	{packages: []string{"internal/process"}, may: []string{"conf"}},
+	{packages: []string{"trace/..."}, may: []string{"trace/...", compress}}, // they serve any server's trace messages
+
+	// Floor 3: Core NATS, which knows no configuration, no JSON, no HTTP and no protocol package.
+	{packages: []string{"core"}, may: join(helpers, "protocol", "trace", "internal/pubsub/..."), never: []string{"net/http", "encoding/json"}},
+	{packages: []string{"internal/transport/websocket"}, may: join(helpers, "protocol", gobwas, compress)},
 	{packages: []string{"internal/transport/link"}, may: join(helpers, "core", "protocol", "internal/pubsub/drops", compress)},
 
-	// The protocols see core and never each other.
-	{packages: []string{"client"}, may: join(helpers, "core", "protocol", "internal/pubsub/subject", "internal/pubsub/drops", "trace")},
-	{
-		packages: []string{"route", "gateway", "leafnode"},
-		may: join(helpers, "core", "protocol", "internal/pubsub/access", "core", "internal/pubsub/subject", "internal/pubsub/sublist", "trace",
-			"internal/transport/link", "internal/transport/websocket", "internal/pubsub/drops"),
-	},
+	// Floor 4. The protocols see core and never each other.
+	{packages: []string{"client"}, may: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
+	{packages: []string{"route", "gateway", "leafnode"}, may: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
 	// A store knows records, not connections.
 	{packages: []string{"jetstream/api"}, may: []string{"internal/pubsub/subject"}},
 	{packages: []string{"jetstream/vfs"}},
-	{packages: []string{"jetstream/store/subjects"}, may: []string{"internal/pubsub/subject"}},
-	{packages: []string{"jetstream/store/file"}, may: []string{"jetstream/store"}},
 	{packages: []string{"jetstream/store/file/format"}, may: []string{"jetstream/store", compress, xcrypto}},
-	{packages: []string{"jetstream/store/file"}, may: []string{"jetstream/store/file/format", "jetstream/vfs"}},
-	{packages: []string{"jetstream/store/..."}, may: []string{"internal/pubsub/subject", "jetstream/store/subjects", "jetstream/vfs", "jetstream/store/..."}},
+	{packages: []string{"jetstream/store/layout"}, may: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
+	{packages: []string{"jetstream/store/..."}, may: []string{"internal/pubsub/subject", "jetstream/store/...", "jetstream/vfs"}},
 	{packages: []string{"jetstream/natsstore/..."}, may: []string{"jetstream/store", "protocol", compress, xcrypto, highway}},
-	{packages: []string{"jetstream/internal/raft/journal"}, may: []string{"jetstream/vfs", "jetstream/store/..."}},
-	{packages: []string{"jetstream/internal/raft"}, may: []string{"jetstream/internal/raft/journal", "jetstream/store", raft, protobuf}},
-	{packages: []string{"jetstream/internal/catchup"}, may: []string{"jetstream/store/..."}},
-	{packages: []string{"jetstream/internal/meta"}, may: []string{"jetstream/api", "jetstream/store/layout", "jetstream/internal/catchup", "jetstream/store/..."}},
-	{packages: []string{"jetstream/internal/rpc"}, may: []string{"core", "internal/base/group", "internal/base/queue", "internal/base/token", "jetstream/api"}},
-	{packages: []string{"jetstream"}, may: []string{"jetstream/api", "jetstream/store/...", "jetstream/vfs"}},
-	{packages: []string{"jetstream"}, may: []string{"core", "jetstream/vfs"}},
-	{packages: []string{"jetstream/internal/cluster"}, may: []string{"jetstream/api", "jetstream/vfs", "internal/base/group", "internal/base/queue", "internal/base/token", "jetstream/internal/raft/journal", "jetstream/internal/meta", "jetstream/internal/raft", "jetstream/store/..."}},
-	{packages: []string{"jetstream/internal/cluster"}, may: []string{"jetstream/api", "jetstream/internal/rpc", "jetstream/internal/cluster", "jetstream/internal/meta", "jetstream/internal/rpc", "jetstream/internal/raft"}},
-	{packages: []string{"jetstream/internal/reconcile"}, may: []string{"jetstream/api", "jetstream/internal/meta"}},
-	{packages: []string{"jetstream/internal/clock"}, may: []string{"jetstream/store"}},
-	{packages: []string{"jetstream/internal/rpc"}, may: []string{"core", "protocol"}},
-	{packages: []string{"jetstream/internal/events"}, may: []string{"core", "jetstream/api", nuid}},
-	{packages: []string{"jetstream/store/layout"}, may: []string{"internal/base/token", "jetstream/api", "jetstream/vfs", "jetstream/store/..."}},
-	{packages: []string{"jetstream/internal/events"}, may: []string{"core", "internal/pubsub/drops", "jetstream/api", "jetstream/store", "protocol", "trace"}},
-	{ // What a consumer delivers; of its stream it knows an interface.
-		packages: []string{"jetstream/internal/consumer"},
-		may: join(helpers, "core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/internal/clock", "jetstream/internal/events", "jetstream/store/layout", "jetstream/internal/events",
-			"protocol", "internal/pubsub/subject", nuid),
-	},
-	{packages: []string{"jetstream/internal/headers"}, may: []string{"jetstream/api", "jetstream/store", "protocol", "trace", cron}},
-	{ // How other streams are copied; of the one that copies it knows an interface.
-		packages: []string{"jetstream/internal/source"},
-		may: []string{"core", "jetstream/api", "jetstream/store", "jetstream/internal/clock", "jetstream/internal/consumer", "jetstream/internal/events", "jetstream/internal/headers",
-			"protocol", "internal/pubsub/subject", "internal/base/token", nuid},
-	},
-	{packages: []string{"jetstream/internal/stream"}},
-	{packages: []string{"jetstream/internal/stream"}, may: []string{"jetstream", "jetstream/store"}},
-	{packages: []string{"jetstream/internal/stream"}, may: []string{"core", "internal/pubsub/sublist"}},
-	{packages: []string{"jetstream/internal/stream"}, may: []string{"internal/pubsub/subject", "jetstream/api", "jetstream/internal/clock", "jetstream/internal/events", "jetstream/store"}},
-	{packages: []string{"jetstream/internal/stream"}, may: []string{"jetstream/api", "jetstream/internal/stream", "jetstream/store/layout", "jetstream/internal/catchup", "jetstream/store/..."}},
-	{ // Archives and their way to a client and back; knows no streams.
-		packages: []string{"jetstream/internal/backup"},
-		may:      []string{"core", "jetstream/api", "jetstream/store", "jetstream/natsstore", nuid, compress},
-	},
-	{ // One copy of a stream. What it needs of its account is an interface.
-		packages: []string{"jetstream/internal/stream"},
-		may: join(helpers, "core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/internal/clock", "jetstream/internal/events", "jetstream/store/layout", "jetstream/internal/events",
-			"jetstream/internal/headers", "jetstream/internal/consumer", "jetstream/internal/source", "jetstream/internal/catchup", "jetstream/internal/stream", "jetstream/internal/stream", "jetstream/internal/stream", "jetstream/internal/stream", "jetstream/internal/stream", "protocol", "internal/pubsub/subject", "internal/pubsub/sublist", "internal/pubsub/drops", "trace", nuid),
-	},
-	{packages: []string{"jetstream/internal/stream"}, may: []string{"core", "jetstream/api", "jetstream/internal/rpc", "jetstream/internal/stream", "jetstream/store", "jetstream/internal/stream", "protocol"}},
-	{packages: []string{"jetstream/internal/replica"}, may: []string{"core", "core", "internal/base/group", "jetstream/api", "jetstream/internal/stream", "jetstream/internal/rpc", "jetstream/internal/raft", "jetstream/internal/catchup", "jetstream/store/...", "jetstream/internal/stream"}},
-	{ // Streams out of a nats-server's files and out of backups.
-		packages: []string{"jetstream/internal/migrate"},
-		may: []string{"core", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/natsstore", "jetstream/store/layout", "jetstream/internal/headers", "jetstream/internal/consumer",
-			"jetstream/internal/source", "jetstream/internal/backup", "jetstream/internal/stream", "protocol", "internal/pubsub/subject", "internal/process"},
-	},
-	{ // Streams out of the copies that several servers have taken over.
-		packages: []string{"jetstream/internal/migrate"},
-		may:      []string{"internal/base/group", "jetstream/api", "jetstream/vfs", "jetstream/store/...", "jetstream/store/layout", "jetstream/internal/meta", "jetstream/internal/cluster", "jetstream/internal/rpc", "jetstream/internal/migrate"},
-	},
-	{ // Accounts, the API, and who answers.
-		packages: []string{"jetstream"},
-		may:      join(helpers, "core", "jetstream/...", "protocol", "internal/pubsub/subject", "internal/pubsub/drops"),
-	},
 
-	// They serve any server's trace messages.
-	{packages: []string{"trace/link", "trace/render"}, may: []string{"trace/..."}},
-	{packages: []string{"internal/ui/diagram"}},
-	{packages: []string{"internal/ui/tracepage"}, may: []string{"trace/...", "internal/ui/diagram", "internal/monitor/explain"}},
+	// Raft and the meta group know neither connections nor streams.
+	{packages: js("raft/..."), may: join(js("raft/journal"), "jetstream/store/...", "jetstream/vfs", raft, protobuf)},
+	{packages: js("catchup", "clock"), may: []string{"jetstream/store/..."}},
+	{packages: js("meta"), may: join(js("catchup"), "jetstream/api", "jetstream/store/...")},
+	{packages: js("reconcile"), may: join(js("meta"), "jetstream/api")},
+	{packages: js("rpc"), may: join(helpers, "core", "protocol", "jetstream/api")},
+	{packages: js("cluster"), may: slices.Concat(helpers, js("meta", "raft/...", "rpc"), stored)},
 
-	{packages: []string{"internal/ui/livepage"}, may: []string{"internal/base/group", "internal/ui/diagram", "internal/ui/tracepage", "internal/pubsub/drops", "trace/..."}},
+	// Consumers and sources know their stream as an interface, and a stream knows its account as one.
+	{packages: js("events"), may: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
+	{packages: js("headers"), may: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
+	{packages: js("backup"), may: []string{"core", "jetstream/api", "jetstream/store", "jetstream/natsstore", nuid, compress}},
+	{packages: js("consumer"), may: slices.Concat(helpers, js("clock", "events"), stored, []string{"core", "protocol", "internal/pubsub/subject", nuid})},
+	{
+		packages: js("source"),
+		may:      slices.Concat(helpers, js("clock", "consumer", "events", "headers"), []string{"core", "protocol", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
+	},
+	{
+		packages: js("stream"),
+		may: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "headers", "rpc", "source"), stored,
+			[]string{"core", "protocol", "trace", "internal/pubsub/...", nuid}),
+	},
+	{packages: js("replica"), may: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
+	{
+		packages: js("migrate"),
+		may: slices.Concat(helpers, js("backup", "cluster", "consumer", "headers", "meta", "rpc", "source", "stream"), stored,
+			[]string{"core", "protocol", "internal/process", "internal/pubsub/subject", "jetstream/natsstore"}),
+	},
+	{packages: []string{"jetstream"}, may: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
 	{packages: []string{"internal/auth"}, may: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
+	{packages: []string{"internal/auth/revocation"}, may: join(helpers, "conf", "protocol", xcrypto)},
+	{packages: []string{"internal/auth/resolver"}, may: join(helpers, nkeys, jwt)},
+	{packages: []string{"internal/auth/..."}, may: join(helpers, "core", "protocol", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
+
+	{packages: []string{"internal/monitor/explain"}, may: []string{"conf", "internal/pubsub/subject"}},
+	{packages: []string{"internal/monitor/metrics"}, may: []string{"internal/monitor", "jetstream/api", prometheus}},
+	{ // The system account responds with the monitoring pages.
+		packages: []string{"internal/monitor", "internal/monitor/system"},
+		may:      join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid),
+	},
+
+	// Spans and pages know nothing of the server.
+	{packages: []string{"internal/otel/..."}, may: join(helpers, "conf", "trace", "internal/otel/...", compress, slimotlp, protobuf)},
+	{packages: []string{"internal/ui/..."}, may: join(helpers, "trace/...", "internal/ui/...", "internal/monitor/explain", "internal/pubsub/drops")},
+
+	// Floor 5: the embedding API, which stays light (TestServerStaysLight).
+	{packages: []string{"server/otel"}, may: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp")},
 	{
-		packages: []string{"internal/monitor/system", "internal/monitor"},
-		may: join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/access", "internal/pubsub/subject", "jetstream/api", "internal/monitor/explain", "internal/pubsub/drops",
-			"internal/monitor", // the system account answers with the monitoring pages
-			nuid),
-	},
-	{packages: []string{"internal/auth/revocation"}, may: []string{"conf", "internal/base/group", "protocol", xcrypto}},
-	{packages: []string{"internal/auth/resolver"}, may: []string{"internal/base/redact", "internal/base/textfile", nkeys, jwt}},
-	{ // Who is let in beyond what the configuration itself says.
-		packages: []string{"internal/auth/operator", "internal/auth/callout"},
-		may: join(helpers, "core", "protocol", "internal/pubsub/access", "internal/pubsub/subject", "internal/auth/resolver", "internal/auth", "internal/auth/operator",
-			"internal/base/textfile", nkeys, jwt, xsync),
-	},
-	{ // What the monitoring pages show, for Prometheus.
-		packages: []string{"internal/monitor/metrics"},
-		may:      []string{"internal/monitor", "jetstream/api", prometheus},
-	},
-	// The packages that export spans know nothing of the server, but for the one that
-	// joins them with it.
-	{packages: []string{"internal/otel/spans"}, may: []string{"trace", slimotlp}},
-	{packages: []string{"internal/otel/otlp"}, may: []string{"conf", "internal/base/group", "internal/base/textfile", compress, slimotlp, protobuf}},
-	{packages: []string{"internal/otel/exporter"}, may: []string{"trace", "internal/base/group", "internal/otel/spans", "internal/otel/otlp", slimotlp}},
-	{packages: []string{"server/otel"}, may: []string{"server", "trace", "internal/base/group", "internal/otel/spans", "internal/otel/otlp"}},
-	{ // The embeddable API: stays light, see TestServerStaysLight.
 		packages: []string{"server"},
-		may: join(helpers, "core", "client", "route", "gateway", "leafnode", "jetstream/...", "internal/monitor/system",
-			"internal/auth", "internal/monitor", "internal/auth/operator", "internal/auth/callout", "internal/auth/resolver", "internal/auth/revocation", "internal/monitor/explain",
-			"internal/transport/link", "internal/transport/websocket", "internal/process", "internal/base/textfile", "conf", "protocol", "trace", "internal/pubsub/access", "internal/pubsub/subject", nkeys, jwt),
+		may: slices.Concat(helpers, stored, []string{
+			"core", "client", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
+			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt,
+		}),
 	},
-	{ // The command joins everything.
-		packages: []string{"cmd/..."},
-		may: join(helpers, "server/...", "conf", "trace/...", "jetstream/api", "jetstream/internal/migrate", "jetstream/natsstore", "jetstream/vfs", "jetstream/store/...", "internal/monitor/metrics", "internal/process", "cmd/midge/internal/slack", "internal/base/textfile", "internal/pubsub/subject",
-			"internal/monitor", "internal/monitor/explain", "internal/ui/tracepage", "internal/ui/livepage", "internal/otel/otlp", "internal/otel/exporter", cobra, pflag, natsgo, nkeys, xsys, slimotlp),
-	},
-	{packages: []string{"jetstream", "internal/dev/lint", "internal/dev/testsum", "internal/dev/tooltests", "internal/dev/crosscheck", "internal/dev/testutil", "internal/dev/testutil"}},
-	{packages: []string{"jetstream/store/storetest"}, may: []string{"internal/pubsub/subject", "jetstream/store"}},
 	{packages: []string{"test/conformance"}, may: []string{"test/harness", compress, nkeys}},
 	{packages: []string{"test/..."}, may: []string{"...", natsgo}, never: []string{module + "/cmd"}},
+
+	// Floor 6: the command joins everything.
+	{
+		packages: []string{"cmd/..."},
+		may: slices.Concat(helpers, stored, []string{
+			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
+			"internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, xsys, slimotlp,
+		}),
+	},
+
+	// In no binary.
+	{packages: []string{"internal/dev/..."}},
+}
+
+// stored are the packages that describe and store streams without a server.
+var stored = []string{"jetstream/api", "jetstream/store/...", "jetstream/vfs"}
+
+// js returns the paths of packages below jetstream/internal.
+func js(names ...string) (paths []string) {
+	for _, name := range names {
+		paths = append(paths, "jetstream/internal/"+name)
+	}
+	return paths
 }
 
 // join returns a new list of helpers and more.

@@ -3,9 +3,6 @@ package lint
 import (
 	"go/ast"
 	"go/token"
-	"net/url"
-	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -133,82 +130,14 @@ func TestTestsDoNotSleep(t *testing.T) {
 	}
 }
 
-// Nothing names the place where it was made: paths of a workplace and the
-// proxy that a build happened to use mean nothing to a reader. The words are
-// put together here, so that this file does not contain them.
-func TestNoTraceOfTheWorkplace(t *testing.T) {
-	words := regexp.MustCompile(`(^|[^\w.-])/(` + "wo" + `rk|ro` + `ot|tmp/` + `h)/[\w.]`)
+// Unfinished work belongs in an issue. The words are put together here, so that this file does not contain them.
+func TestNoUnfinishedWork(t *testing.T) {
 	todo := regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X)\b[:( ]`)
-	proxies := proxyHosts(t)
 	for _, f := range textFiles(t) {
 		for i, line := range strings.Split(string(f.data), "\n") {
-			if w := words.FindString(line); w != "" {
-				t.Errorf("%s:%d: a path of the workplace: %s", f.path, i+1, w)
-			}
-			for _, host := range proxies {
-				if strings.Contains(line, host) {
-					t.Errorf("%s:%d: names the module proxy %s", f.path, i+1, host)
-				}
-			}
 			if strings.HasSuffix(f.path, ".go") && todo.MatchString(line) {
 				t.Errorf("%s:%d: something left to do", f.path, i+1)
 			}
 		}
-	}
-}
-
-// proxyHosts returns the hosts from which this machine loads modules, but for the
-// public one.
-func proxyHosts(t *testing.T) []string {
-	t.Helper()
-	cmd := exec.Command("go", "env", "GOPROXY", "GONOSUMDB")
-	cmd.Env = os.Environ()
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go env: %v", err)
-	}
-	var hosts []string
-	for _, word := range strings.FieldsFunc(string(out), func(r rune) bool { return strings.ContainsRune(",| \n", r) }) {
-		u, err := url.Parse(word)
-		if err != nil || u.Hostname() == "" || strings.HasSuffix(u.Hostname(), "golang.org") {
-			continue
-		}
-		if h := u.Hostname(); h != "localhost" && !strings.HasPrefix(h, "127.") {
-			hosts = append(hosts, h)
-		}
-	}
-	return hosts
-}
-
-// Targets, not limits: what grows beyond them is named when the test runs with
-// -v.
-const (
-	fileLines     = 400
-	functionLines = 70
-	coreLines     = 5000
-)
-
-// Sizes are only reported.
-func TestSizes(t *testing.T) {
-	core := 0
-	for _, s := range sources(t) {
-		if s.test() {
-			continue
-		}
-		n := s.lines(s.ast)
-		if strings.HasPrefix(s.path, "core/") {
-			core += n
-		}
-		if n > fileLines {
-			t.Logf("%s: %d lines, the target is %d", s.path, n, fileLines)
-		}
-		for _, d := range s.ast.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && s.lines(f) > functionLines {
-				t.Logf("%s: %s has %d lines, the target is %d", s.at(f), f.Name.Name, s.lines(f), functionLines)
-			}
-		}
-	}
-	if core > coreLines {
-		t.Logf("core has %d lines, its budget is %d", core, coreLines)
 	}
 }

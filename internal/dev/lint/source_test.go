@@ -32,11 +32,6 @@ func (s source) at(n ast.Node) string {
 	return strings.TrimPrefix(s.fset.Position(n.Pos()).String(), "/")
 }
 
-// lines counts the lines that a node spans.
-func (s source) lines(n ast.Node) int {
-	return s.fset.Position(n.End()).Line - s.fset.Position(n.Pos()).Line + 1
-}
-
 // root returns the folder of the module.
 func root(t *testing.T) string {
 	t.Helper()

@@ -13,8 +13,8 @@ type Publish struct {
 // Size returns the bytes of all parts.
 func (m *Publish) Size() int { return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) }
 
-// Relay is one step in passing publishes from a leader to its successor. [JC-40]
-type Relay struct {
+// Forwarding is one step in passing publishes from a leader to its successor. [JC-40]
+type Forwarding struct {
 	Step Step `json:"step"`
 	// ID is the same in all steps of one relay.
 	ID uint64 `json:"id"`

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Question asks another copy for a message that is damaged here, or whether it differs from its leader's.
-type Question struct {
+// Request asks another copy for a message that is damaged here, or whether it differs from its leader's.
+type Request struct {
 	Group  string `json:"group"` // of the copies
 	Seq    uint64 `json:"seq"`
 	Offset int    `json:"offset,omitempty"` // where in the answer the next piece begins
@@ -24,13 +24,13 @@ type Question struct {
 
 	// These are about a change of leader instead (leader.go). Earlier versions ignore them, and answer
 	// that they have no message 0.
-	Relay *Relay `json:"relay,omitempty"`
-	Pulls *Pulls `json:"pulls,omitempty"`
+	Relay *Forwarding `json:"relay,omitempty"`
+	Pulls *Pulls      `json:"pulls,omitempty"`
 }
 
-// Answer is what the other copy has: the message and some that follow it. It is empty if that copy
+// Response is what the other copy has: the message and some that follow it. It is empty if that copy
 // may have the message but cannot read it now.
-type Answer struct {
+type Response struct {
 	Size    int    `json:"size,omitempty"` // of all pieces
 	Piece   []byte `json:"piece,omitempty"`
 	Removed bool   `json:"removed,omitempty"`
@@ -44,36 +44,36 @@ type Answer struct {
 }
 
 const (
-	// answerBytes bounds one piece of an answer.
-	answerBytes = 512 << 10
+	// responseBytes bounds one piece of an answer.
+	responseBytes = 512 << 10
 	// followBytes is the size up to which an answer is filled with the following messages, since whole
 	// segments may be damaged.
 	followBytes = 64 << 10
 )
 
-// AnswerQuestion answers a question about a copy that is here.
-func AnswerQuestion(from *file.Store, q *Question) *Answer {
+// Serve answers a question about a copy that is here.
+func Serve(from *file.Store, q *Request) *Response {
 	var r store.Record
 	switch err := from.LoadAgreed(q.Seq, &r); {
 	case errors.Is(err, store.ErrDeleted):
-		return &Answer{Removed: true}
+		return &Response{Removed: true}
 	case errors.Is(err, store.ErrLost):
-		return &Answer{Lost: true}
+		return &Response{Lost: true}
 	case err != nil:
-		return &Answer{}
+		return &Response{}
 	}
 	b := appendMessage(nil, &r)
 	for seq := q.Seq + 1; len(b) < followBytes && from.LoadAgreed(seq, &r) == nil; seq++ {
 		more := appendMessage(b, &r)
-		if len(more) > answerBytes {
+		if len(more) > responseBytes {
 			break
 		}
 		b = more
 	}
 	if q.Offset < 0 || q.Offset >= len(b) {
-		return &Answer{}
+		return &Response{}
 	}
-	return &Answer{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+answerBytes)]}
+	return &Response{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+responseBytes)]}
 }
 
 // Fetcher reads messages that are damaged here from other copies. Any goroutine may use it.
@@ -82,7 +82,7 @@ type Fetcher struct {
 	// Servers returns the other servers that have a copy.
 	Servers func() ([]string, error)
 	// Ask asks the copy on one of them.
-	Ask func(server string, q *Question, a *Answer) error
+	Ask func(server string, q *Request, a *Response) error
 
 	mu   sync.Mutex
 	more []byte // the messages that followed the last one fetched; messages never change
@@ -93,7 +93,7 @@ type Fetcher struct {
 func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.findAnswer(seq, into) {
+	if f.findResponse(seq, into) {
 		return nil
 	}
 	servers, err := f.Servers()
@@ -107,7 +107,7 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 			return err
 		case errors.Is(err, store.ErrLost):
 			lost++
-		case err == nil && f.findAnswer(seq, into):
+		case err == nil && f.findResponse(seq, into):
 			return nil
 		}
 	}
@@ -121,8 +121,8 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 func (f *Fetcher) askFor(server string, seq uint64) error {
 	f.more = nil
 	for {
-		var a Answer
-		if err := f.Ask(server, &Question{Group: f.Group, Seq: seq, Offset: len(f.more)}, &a); err != nil {
+		var a Response
+		if err := f.Ask(server, &Request{Group: f.Group, Seq: seq, Offset: len(f.more)}, &a); err != nil {
 			return err
 		}
 		switch {
@@ -130,8 +130,8 @@ func (f *Fetcher) askFor(server string, seq uint64) error {
 			return store.ErrDeleted
 		case a.Lost:
 			return store.ErrLost
-		case len(a.Piece) == 0 || a.Size > maxAnswerBytes || len(f.more)+len(a.Piece) > a.Size:
-			return errAnswer
+		case len(a.Piece) == 0 || a.Size > maxResponseBytes || len(f.more)+len(a.Piece) > a.Size:
+			return errResponse
 		}
 		if f.more = append(f.more, a.Piece...); len(f.more) == a.Size {
 			return nil
@@ -139,8 +139,8 @@ func (f *Fetcher) askFor(server string, seq uint64) error {
 	}
 }
 
-// findAnswer looks for a message in what has already been received.
-func (f *Fetcher) findAnswer(seq uint64, into *store.Record) bool {
+// findResponse looks for a message in what has already been received.
+func (f *Fetcher) findResponse(seq uint64, into *store.Record) bool {
 	for len(f.more) > 0 {
 		v := store.Varints{Rest: f.more}
 		b := v.Bytes(v.Count(1))

@@ -16,106 +16,106 @@ import (
 const fastTicks = 600
 
 // tick is called each tenth of a second.
-func (s *Site) tick() {
-	s.ticks++
-	if s.ticks%10 == 0 || s.ticks%2 == 0 && s.ticks < fastTicks && !s.self.Usable {
-		s.attendAll()
+func (node *Node) tick() {
+	node.ticks++
+	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < fastTicks && !node.self.Usable {
+		node.attendAll()
 	}
 }
 
 // attendAll is called each second, and more often at the beginning.
-func (s *Site) attendAll() {
-	if !s.self.Usable {
-		s.countServers()
+func (node *Node) attendAll() {
+	if !node.self.Usable {
+		node.countServers()
 	}
-	others := s.others.present(time.Now())
-	if s.list == nil {
-		s.findList(others)
+	others := node.others.present(time.Now())
+	if node.meta == nil {
+		node.findMeta(others)
 	} else {
-		s.attendList(others)
+		node.attendMeta(others)
 	}
-	s.announceSelf()
-	s.stale = true
+	node.announceSelf()
+	node.stale = true
 }
 
-// findList finds a list, or begins one.
-func (s *Site) findList(others []*Member) {
+// findMeta finds a list, or begins one.
+func (node *Node) findMeta(others []*Peer) {
 	for _, o := range others {
-		if o.Size != s.self.Size && !o.Counted && !s.self.Counted && !s.differs[o.Server] {
-			s.differs[o.Server] = true
-			s.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.Size, s.self.Size)
+		if o.Size != node.self.Size && !o.Counted && !node.self.Counted && !node.differs[o.Server] {
+			node.differs[o.Server] = true
+			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.Size, node.self.Size)
 		}
 	}
-	s.self.Founder = chooseFounder(&s.self, others)
-	if !mayFound(&s.self, others) {
+	node.self.Founder = chooseBootstrapServer(&node.self, others)
+	if !mayBootstrap(&node.self, others) {
 		return
 	}
-	name := listPrefix + strconv.FormatUint(rand.Uint64(), 36)
-	l, err := s.openList(name)
+	name := metaPrefix + strconv.FormatUint(rand.Uint64(), 36)
+	sm, err := node.openMeta(name)
 	if err == nil {
-		s.group, err = s.driver.host.Found(name, l)
+		node.group, err = node.driver.host.Bootstrap(name, sm)
 	}
 	if err != nil {
-		s.opt.Log.Errorf("JetStream cluster: begin the list of streams: %v", err)
+		node.opt.Log.Errorf("JetStream cluster: begin the list of streams: %v", err)
 		return
 	}
-	s.list, s.self.List, s.quiet = l, name, 0
-	s.attendList(others)
+	node.meta, node.self.List, node.quiet = sm, name, 0
+	node.attendMeta(others)
 }
 
-// attendList maintains the list. Its leader adds all servers with streams as members.
-func (s *Site) attendList(others []*Member) {
-	if s.ticks%10 == 0 {
-		s.quiet++
-		s.synced++
+// attendMeta maintains the list. Its leader adds all servers with streams as members.
+func (node *Node) attendMeta(others []*Peer) {
+	if node.ticks%10 == 0 {
+		node.quiet++
+		node.synced++
 	}
-	if s.group != nil && (s.group.Leads() || s.group.Leader() != "") {
-		s.quiet = 0
+	if node.group != nil && (node.group.Leads() || node.group.Leader() != "") {
+		node.quiet = 0
 	}
 	var belong []raft.Member
-	if s.group != nil {
-		belong = s.listMembers()
+	if node.group != nil {
+		belong = node.listMembers()
 	}
-	if s.quiet == patience {
-		s.warnOfSilence(others, belong)
+	if node.quiet == changeTimeout {
+		node.warnOfSilence(others, belong)
 	}
-	s.self.Members = countVoters(belong)
-	if isAbandoned(&s.self, others, belong, s.quiet < patience) {
+	node.self.Members = countVoters(belong)
+	if isAbandoned(&node.self, others, belong, node.quiet < changeTimeout) {
 		why := errAbandoned
-		if s.self.Usable {
+		if node.self.Usable {
 			why = errReplaced
 		}
-		s.leaveList(why)
+		node.leaveMeta(why)
 		return
 	}
-	if isSmaller(&s.self, others) {
-		s.leaveList(errSmaller)
+	if isSmaller(&node.self, others) {
+		node.leaveMeta(errSmaller)
 		return
 	}
-	if s.synced >= syncSeconds && s.group != nil {
-		s.synced = 0
-		s.syncList()
+	if node.synced >= syncSeconds && node.group != nil {
+		node.synced = 0
+		node.syncMeta()
 	}
-	if s.group != nil && s.group.Leads() && !s.self.Usable {
-		s.self.Founder = s.opt.Server // also after a restart
+	if node.group != nil && node.group.Leads() && !node.self.Usable {
+		node.self.Founder = node.opt.Server // also after a restart
 	}
 	for _, o := range others {
-		if o.List == s.self.List {
-			s.driver.host.Meet(o.Server)
+		if o.List == node.self.List {
+			node.driver.host.Meet(o.Server)
 		}
 	}
-	s.manageMembers()
+	node.manageMembers()
 }
 
 // warnOfSilence logs which servers are missing while nobody can lead the list.
-func (s *Site) warnOfSilence(others []*Member, belong []raft.Member) {
+func (node *Node) warnOfSilence(others []*Peer, belong []raft.Member) {
 	var missing []string
 	for _, m := range belong {
-		if m.Server != s.opt.Server && !slices.ContainsFunc(others, func(o *Member) bool { return o.Server == m.Server }) {
+		if m.Server != node.opt.Server && !slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == m.Server }) {
 			missing = append(missing, m.Server)
 		}
 	}
-	s.opt.Log.Warnf("JetStream cluster: nobody leads the list of streams: %d of %d servers that keep it are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(belong), missing)
+	node.opt.Log.Warnf("JetStream cluster: nobody leads the list of streams: %d of %d servers that keep it are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(belong), missing)
 }
 
 var (
@@ -124,54 +124,54 @@ var (
 	errSmaller   = errors.New("there is a larger one, which takes up its streams")
 )
 
-// leaveList gives the list up.
-func (s *Site) leaveList(why error) {
-	name := s.self.List
-	s.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
-	s.driver.host.Forget(name) // ends the group, and the machine calls noteEnd
+// leaveMeta gives the list up.
+func (node *Node) leaveMeta(why error) {
+	name := node.self.List
+	node.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
+	node.driver.host.Forget(name) // ends the group, and the machine calls noteEnd
 }
 
 // noteEnd is called when the list's group has ended on this server.
-func (s *Site) noteEnd(l *listMachine, err error) {
-	if s.list != l {
+func (node *Node) noteEnd(sm *metaMachine, err error) {
+	if node.meta != sm {
 		return
 	}
 	if !errors.Is(err, raft.ErrRemoved) {
-		s.opt.Log.Errorf("JetStream cluster: the list of streams is not kept here any more: %v", err)
+		node.opt.Log.Errorf("JetStream cluster: the list of streams is not kept here any more: %v", err)
 	}
-	s.finishChanges(^uint64(0), ErrNoLeader)
-	name := s.self.List
-	s.list, s.group, s.self.List, s.self.Usable, s.self.Members = nil, nil, "", false, 0
-	if s.opt.Left != nil {
-		s.opt.Left()
+	node.finishChanges(^uint64(0), ErrNoLeader)
+	name := node.self.List
+	node.meta, node.group, node.self.List, node.self.Usable, node.self.Members = nil, nil, "", false, 0
+	if node.opt.Left != nil {
+		node.opt.Left()
 	}
-	s.closing = true
-	s.driver.workers.Go("close list", func() {
-		defer s.driver.events.Push(func() { s.closing = false })
-		if failed := l.Close(); failed != nil {
-			s.opt.Log.Warnf("JetStream cluster: close the list of streams: %v", failed)
+	node.closing = true
+	node.driver.workers.Go("close list", func() {
+		defer node.driver.events.Push(func() { node.closing = false })
+		if failed := sm.Close(); failed != nil {
+			node.opt.Log.Warnf("JetStream cluster: close the list of streams: %v", failed)
 		}
 		switch {
 		case errors.Is(err, raft.ErrLeftOut):
-			s.setAsideList(name)
+			node.quarantineMeta(name)
 		case errors.Is(err, raft.ErrSetBack):
-			s.noteSetBack()
+			node.noteSetBack()
 		}
 	})
 }
 
-// syncList syncs the list to disk, off the groups' goroutine, so that its log can be cut.
-func (s *Site) syncList() {
-	l, g, at := s.list, s.group, s.list.agreed
-	s.driver.workers.Go("sync list", func() {
-		if _, err := l.Sync(); err != nil {
+// syncMeta syncs the list to disk, off the groups' goroutine, so that its log can be cut.
+func (node *Node) syncMeta() {
+	sm, g, at := node.meta, node.group, node.meta.committed
+	node.driver.workers.Go("sync list", func() {
+		if _, err := sm.Sync(); err != nil {
 			return // it is tried again
 		}
-		s.driver.events.Push(func() {
-			if s.list == l {
+		node.driver.events.Push(func() {
+			if node.meta == sm {
 				_ = g.Synced(at) // an error has ended the group
 			}
 		})
-		_ = l.Maintain() // likewise
+		_ = sm.Maintain() // likewise
 	})
 }

@@ -42,7 +42,7 @@ type driverOptions struct {
 	boot       uint64
 	unsynced   bool
 	allCurrent func() bool
-	join       func(group string) raft.Machine
+	join       func(group string) raft.StateMachine
 	// send sends a message to another server without waiting, and borrows it for the call.
 	send func(server string, message []byte)
 	// tick is called with each tick on the groups' goroutine.
@@ -218,11 +218,11 @@ func (d *driver) tickGroups() {
 	for range d.stride {
 		d.host.Tick()
 		d.opt.tick()
-		if !d.host.AtRest() {
+		if !d.host.Quiesced() {
 			return // a group that has just woken gets its ticks one by one
 		}
 	}
-	d.setStride(raft.RestingTicks)
+	d.setStride(raft.QuiescedTicks)
 }
 
 func (d *driver) setStride(ticks int) {
@@ -263,7 +263,7 @@ func (d *driver) workOnGroups() *raft.Batch {
 	d.runEvents()
 	b := d.host.Work()
 	d.opt.after()
-	if !d.host.AtRest() {
+	if !d.host.Quiesced() {
 		d.setStride(1)
 	}
 	return b

@@ -40,29 +40,29 @@ var (
 )
 
 // noteCommitted handles a committed entry of the meta group.
-func (s *Site) noteCommitted(k meta.Key, st *meta.Stream) {
+func (node *Node) noteCommitted(k meta.Key, st *meta.Record) {
 	if st.Membership == nil {
-		s.opt.Agreed(k, st)
+		node.opt.Committed(k, st)
 		return
 	}
-	next := make(Memberships, len(s.memberships)+1)
-	maps.Copy(next, s.memberships)
+	next := make(Memberships, len(node.memberships)+1)
+	maps.Copy(next, node.memberships)
 	next[st.Membership.Server] = *st.Membership
-	s.memberships, s.stale = next, true
+	node.memberships, node.stale = next, true
 }
 
 // Remove records that a server is removed. This server must lead the meta group. The server loses its
 // vote soon after, and stays removed until Admit is called or it has a new disk, under whatever name.
-func (s *Site) Remove(server string) error {
-	return s.Change(func(l *meta.List) error {
-		record, known := s.memberships[server]
+func (node *Node) Remove(server string) error {
+	return node.Change(func(sm *meta.StateMachine) error {
+		record, known := node.memberships[server]
 		voters, online := 0, 0
-		for _, m := range s.group.Members() {
+		for _, m := range node.group.Members() {
 			if m.Server == server {
 				record.Disk, known = m.Disk, true
-			} else if m.Role&raft.Voter != 0 && !s.memberships[m.Server].Removed {
+			} else if m.Role&raft.Voter != 0 && !node.memberships[m.Server].Removed {
 				voters++
-				if disk, ok := s.driver.host.DiskOf(m.Server); ok && disk == m.Disk {
+				if disk, ok := node.driver.host.DiskOf(m.Server); ok && disk == m.Disk {
 					online++
 				}
 			}
@@ -73,50 +73,50 @@ func (s *Site) Remove(server string) error {
 		if online < majority(voters) {
 			return ErrNoMajority
 		}
-		if disk, ok := s.driver.host.DiskOf(server); ok {
+		if disk, ok := node.driver.host.DiskOf(server); ok {
 			record.Disk = disk
 		}
-		return l.PutMembership(meta.Membership{Server: server, Disk: record.Disk, Removed: true, Place: record.Place})
+		return sm.PutMembership(meta.Membership{Server: server, Disk: record.Disk, Removed: true, Place: record.Place})
 	})
 }
 
 // Admit takes back the removal of a server. This server must lead the meta group.
-func (s *Site) Admit(server string) error {
-	return s.Change(func(l *meta.List) error {
-		record, known := s.memberships[s.memberships.CurrentName(server)]
+func (node *Node) Admit(server string) error {
+	return node.Change(func(sm *meta.StateMachine) error {
+		record, known := node.memberships[node.memberships.CurrentName(server)]
 		if !known {
 			return ErrNotMember
 		}
 		record.Removed = false
-		return l.PutMembership(record)
+		return sm.PutMembership(record)
 	})
 }
 
 // manageMembers tells the meta group which members it should have, if this server leads it.
-func (s *Site) manageMembers() {
-	if s.group == nil {
+func (node *Node) manageMembers() {
+	if node.group == nil {
 		return
 	}
 	var voters, observers []string
-	if s.group.Leads() { // else nothing, which would be outdated by the time it leads
-		present := s.describePresent()
-		voters, observers = s.memberships.chooseMembers(s.group.Members(), present)
-		s.recordMembers(present)
+	if node.group.Leads() { // else nothing, which would be outdated by the time it leads
+		present := node.describePresent()
+		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
+		node.recordMembers(present)
 	}
-	s.group.Want(voters)
-	s.group.WantObservers(observers)
+	node.group.Want(voters)
+	node.group.WantObservers(observers)
 }
 
 // describePresent returns the servers that may belong to this meta group, this one too. Disk is 0 where
 // it is not known yet.
-func (s *Site) describePresent() Memberships {
+func (node *Node) describePresent() Memberships {
 	present := make(Memberships)
-	for _, o := range append(s.others.present(time.Now()), &s.self) {
-		if o.List != "" && o.List != s.self.List {
+	for _, o := range append(node.others.present(time.Now()), &node.self) {
+		if o.List != "" && o.List != node.self.List {
 			continue
 		}
-		m := meta.Membership{Server: o.Server, Place: encodePlace(s.memberships[o.Server].Place, o.Place)}
-		if disk, ok := s.driver.host.DiskOf(o.Server); ok {
+		m := meta.Membership{Server: o.Server, Place: encodePlace(node.memberships[o.Server].Place, o.Place)}
+		if disk, ok := node.driver.host.DiskOf(o.Server); ok {
 			m.Disk = disk
 		}
 		present[o.Server] = m
@@ -149,52 +149,52 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 
 // recordMembers proposes the records that the present servers need. It does not wait for the result:
 // what is not committed comes up again.
-func (s *Site) recordMembers(present Memberships) {
-	if !s.self.Usable || len(s.waiting) > 0 { // a pending change may be to the same record
+func (node *Node) recordMembers(present Memberships) {
+	if !node.self.Usable || len(node.waiting) > 0 { // a pending change may be to the same record
 		return
 	}
-	records := s.memberships.findChanges(present)
+	records := node.memberships.findChanges(present)
 	if len(records) == 0 {
 		return
 	}
-	s.waiting = append(s.waiting, change{result: make(chan error, 1), do: func(l *meta.List) error {
+	node.waiting = append(node.waiting, change{result: make(chan error, 1), do: func(sm *meta.StateMachine) error {
 		for _, r := range records {
 			if r.RenamedTo != "" {
-				s.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)
+				node.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)
 			}
-			if err := l.PutMembership(r); err != nil {
-				s.opt.Log.Warnf("JetStream cluster: %v", err) // the others are staged, and have to be proposed
+			if err := sm.PutMembership(r); err != nil {
+				node.opt.Log.Warnf("JetStream cluster: %v", err) // the others are staged, and have to be proposed
 			}
 		}
 		return nil
 	}})
-	s.proposeWaiting()
+	node.proposeWaiting()
 }
 
 // listMembers returns the members of the meta group, without removed servers that only follow it.
-func (s *Site) listMembers() []raft.Member {
-	return slices.DeleteFunc(s.group.Members(), func(m raft.Member) bool {
-		return m.Role == raft.Learner && s.memberships[m.Server].Removed
+func (node *Node) listMembers() []raft.Member {
+	return slices.DeleteFunc(node.group.Members(), func(m raft.Member) bool {
+		return m.Role == raft.Learner && node.memberships[m.Server].Removed
 	})
 }
 
 // listAdmitted returns the other servers that are present and have not been removed.
-func (s *Site) listAdmitted() []*Member {
-	return slices.DeleteFunc(s.others.present(time.Now()), func(o *Member) bool { return s.memberships[o.Server].Removed })
+func (node *Node) listAdmitted() []*Peer {
+	return slices.DeleteFunc(node.others.present(time.Now()), func(o *Peer) bool { return node.memberships[o.Server].Removed })
 }
 
 // isRemoved reports whether this server was removed, rather than a predecessor of the same name.
-func (s *Site) isRemoved() bool {
-	disk, _ := s.driver.host.DiskOf(s.opt.Server)
-	return s.memberships.findDisk(disk).Removed
+func (node *Node) isRemoved() bool {
+	disk, _ := node.driver.host.DiskOf(node.opt.Server)
+	return node.memberships.findDisk(disk).Removed
 }
 
 // excludeRemoved marks a removed server as one that gets no new replicas.
-func (ms Memberships) excludeRemoved(m Member) Member {
-	if ms[m.Server].Removed {
-		m.Place.Tags = append(slices.Clip(m.Place.Tags), meta.NoNewReplicas)
+func (ms Memberships) excludeRemoved(peer Peer) Peer {
+	if ms[peer.Server].Removed {
+		peer.Place.Tags = append(slices.Clip(peer.Place.Tags), meta.NoNewReplicas)
 	}
-	return m
+	return peer
 }
 
 // RemovedText tells the operator of a removed server what to do.

@@ -19,11 +19,11 @@ func (n *network) expectMembers(want ...string) (leader string) {
 	n.t.Helper()
 	n.wait(8 * time.Second)
 	want = slices.Sorted(slices.Values(want))
-	for name, s := range n.sites {
-		if s == nil {
+	for name, node := range n.sites {
+		if node == nil {
 			continue
 		}
-		st := s.State()
+		st := node.State()
 		if !slices.Equal(st.Members, want) || st.Removed == slices.Contains(want, name) {
 			n.t.Fatalf("%s knows the members %q, want %q; removed: %t; log: %q", name, st.Members, want, st.Removed, n.logs[name].Lines())
 		}
@@ -79,7 +79,7 @@ func TestRemovalSticks(t *testing.T) {
 
 		n.start("N6")
 		rest = append(rest, "N6")
-		n.check(n.sites[n.expectMembers(rest...)].HandOver("N6"))
+		n.check(n.sites[n.expectMembers(rest...)].TransferLeadership("N6"))
 		if leader = n.expectMembers(rest...); leader != "N6" {
 			t.Fatalf("%s leads", leader)
 		}

@@ -88,10 +88,10 @@ func (p *Placer) Candidates(st *State) []meta.Server {
 }
 
 func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
-	for _, m := range st.Present {
-		s := m.Place.toServer(m.Server)
+	for _, peer := range st.Present {
+		s := peer.Place.toServer(peer.Server)
 		for _, x := range p.placed {
-			if slices.Contains(x.servers, m.Server) {
+			if slices.Contains(x.servers, peer.Server) {
 				s.Streams++
 			}
 		}
@@ -125,9 +125,9 @@ func (p *Placer) countLedLocked(st *State, server string) (n int) {
 			n++
 		}
 	}
-	for _, m := range st.Present {
-		if m.Server == server {
-			n += m.Place.Led
+	for _, peer := range st.Present {
+		if peer.Server == server {
+			n += peer.Place.Led
 		}
 	}
 	return n
@@ -138,12 +138,12 @@ func (s *State) IsPresent(server string) bool { return s.findPresent(server) != 
 
 // isOnline reports whether a server is there and not about to leave. [JC-12]
 func (s *State) isOnline(server string) bool {
-	m := s.findPresent(server)
-	return m != nil && !m.Place.Draining
+	peer := s.findPresent(server)
+	return peer != nil && !peer.Place.Draining
 }
 
 // findPresent returns a server that is present, nil for any other.
-func (s *State) findPresent(server string) *Member {
+func (s *State) findPresent(server string) *Peer {
 	for i := range s.Present {
 		if s.Present[i].Server == server {
 			return &s.Present[i]
@@ -154,12 +154,12 @@ func (s *State) findPresent(server string) *Member {
 
 // allCurrent reports whether all present servers understand what this server's groups send.
 func (s *State) allCurrent() bool {
-	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(m Member) bool { return m.Level < level })
+	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Level < level })
 }
 
 // CanCompare reports whether all present servers support comparing copies.
 func (s *State) CanCompare() bool {
-	return !slices.ContainsFunc(s.Present, func(m Member) bool { return !m.Compares })
+	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.Compares })
 }
 
 // CheckPreferred returns an error if the preferred server cannot take over as leader from this one.
@@ -176,11 +176,11 @@ func (s *State) CheckPreferred(own, server string) *api.Error {
 	return nil
 }
 
-// AnswersFor reports whether this server answers for a stream without a leader. The first present
+// RespondsFor reports whether this server answers for a stream without a leader. The first present
 // server with a copy does, or the leader of the list if there is none.
-func (s *State) AnswersFor(own string, members []string) bool {
-	for _, m := range s.Present { // sorted, except that this server is last
-		if m.Server < own && slices.Contains(members, m.Server) {
+func (s *State) RespondsFor(own string, members []string) bool {
+	for _, peer := range s.Present { // sorted, except that this server is last
+		if peer.Server < own && slices.Contains(members, peer.Server) {
 			return false
 		}
 	}
@@ -188,16 +188,16 @@ func (s *State) AnswersFor(own string, members []string) bool {
 }
 
 // StepDown hands the leadership of the list to a server that the request allows.
-func (s *Site) StepDown(q *api.StepDownRequest) *api.Error {
-	st, own, preferred := s.State(), s.opt.Server, q.Placement.Preferred
+func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
+	st, own, preferred := node.State(), node.opt.Server, q.Placement.Preferred
 	if err := st.CheckPreferred(own, preferred); err != nil {
 		return err
 	}
-	for _, m := range st.Present {
-		if m.Server == own || m.Place.Draining || preferred != "" && m.Server != preferred {
+	for _, peer := range st.Present {
+		if peer.Server == own || peer.Place.Draining || preferred != "" && peer.Server != preferred {
 			continue
 		}
-		if meta.Suits(m.Place.Cluster, m.Place.Tags, &q.Placement.Placement) && s.HandOver(m.Server) == nil {
+		if meta.Suits(peer.Place.Cluster, peer.Place.Tags, &q.Placement.Placement) && node.TransferLeadership(peer.Server) == nil {
 			return nil
 		}
 	}
@@ -206,10 +206,10 @@ func (s *Site) StepDown(q *api.StepDownRequest) *api.Error {
 
 // Successor returns the server that should lead a stream next: the one with the least lag among
 // those that the request allows, "" if there is none.
-func (s *State) Successor(copies []raft.Copy, q *api.StepDownRequest) (best string) {
+func (s *State) Successor(copies []raft.Progress, q *api.StepDownRequest) (best string) {
 	wish, lag := &q.Placement, uint64(0)
 	for _, c := range copies {
-		i := slices.IndexFunc(s.Present, func(x Member) bool { return x.Server == c.Server })
+		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })
 		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.Learns() || wish.Preferred != "" && wish.Preferred != c.Server || !meta.Suits(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &wish.Placement) {
 			continue
 		}
@@ -222,11 +222,11 @@ func (s *State) Successor(copies []raft.Copy, q *api.StepDownRequest) (best stri
 
 // PlaceWithout returns the servers for a stream after some have left it. They are in the stream's
 // current cluster; if no other server there can take it, the stream stays where it is. [JC-35] [JC-36]
-func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server string) bool) ([]string, *api.Error) {
-	cluster := p.ClusterOf(st, l.Members)
+func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, leaves func(server string) bool) ([]string, *api.Error) {
+	cluster := p.ClusterOf(st, a.Members)
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
-	stay := slices.DeleteFunc(slices.Clone(l.Members), leaves)
-	chosen, err := meta.Place(servers, &meta.Request{Config: l.Settings, Has: stay})
+	stay := slices.DeleteFunc(slices.Clone(a.Members), leaves)
+	chosen, err := meta.Place(servers, &meta.Request{Config: a.StreamConfig, Has: stay})
 	if err != nil {
 		return nil, api.ErrPeerRemap
 	}
@@ -236,11 +236,11 @@ func (p *Placer) PlaceWithout(st *State, l *meta.Listing, leaves func(server str
 // PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks
 // keeps its leader's copy. Otherwise servers that are away are chosen if there are too few others, as
 // for a new stream. [JC-33] [JC-38]
-func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig, leader string) ([]string, *api.Error) {
-	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: l.Members}
+func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
+	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: a.Members}
 	servers := p.Candidates(st)
-	if next.Replicas < l.Settings.Replicas {
-		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(l.Members, x.Name) })
+	if next.Replicas < a.StreamConfig.Replicas {
+		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 		r.Keeps = leader
 		return meta.Place(servers, r)
 	}
@@ -263,18 +263,18 @@ func (p *Placer) PlaceUpdated(st *State, l *meta.Listing, next *api.StreamConfig
 
 // PlaceMoved returns the servers for a stream that the system account moves off a server. They are
 // in another cluster if the stream's own has too few. [JC-39]
-func (p *Placer) PlaceMoved(st *State, l *meta.Listing, q *api.MoveRequest) ([]string, *api.Error) {
+func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
 	switch {
 	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
 		return nil, api.ErrClusterServerNotMember
-	case !slices.Contains(l.Members, q.Server):
+	case !slices.Contains(a.Members, q.Server):
 		return nil, api.ErrClusterPeerNotMember
 	}
-	stay := slices.DeleteFunc(slices.Clone(l.Members), func(server string) bool { return server == q.Server })
+	stay := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return server == q.Server })
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
 		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.Suits("", x.Tags, &api.Placement{Tags: q.Tags})
 	})
-	return meta.Place(servers, &meta.Request{Config: l.Settings, Cluster: p.ClusterOf(st, l.Members), Has: stay})
+	return meta.Place(servers, &meta.Request{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay})
 }
 
 // ClusterOf returns the cluster of the servers that have a stream, "" if none of them was heard.

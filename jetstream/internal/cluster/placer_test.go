@@ -11,9 +11,9 @@ import (
 // A create that is sent twice goes to the same server, but only while that server is there, the
 // request needs the same, and the stream was not deleted. [JC-30]
 func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
-	a := Member{Server: "A", Place: Place{Cluster: "EAST", Tags: []string{"ssd"}}}
-	b := Member{Server: "B", Place: Place{Cluster: "WEST", Tags: []string{"hdd"}}}
-	both := &State{Members: []string{"A", "B"}, Present: []Member{a, b}}
+	a := Peer{Server: "A", Place: Place{Cluster: "EAST", Tags: []string{"ssd"}}}
+	b := Peer{Server: "B", Place: Place{Cluster: "WEST", Tags: []string{"hdd"}}}
+	both := &State{Members: []string{"A", "B"}, Present: []Peer{a, b}}
 	key := meta.Key{Account: "APP", Stream: "S"}
 	for _, c := range []struct {
 		name    string
@@ -23,7 +23,7 @@ func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
 		want    string
 	}{
 		{name: "the same request", state: both, want: "A"},
-		{name: "the server has left", state: &State{Members: both.Members, Present: []Member{b}}, want: "B"},
+		{name: "the server has left", state: &State{Members: both.Members, Present: []Peer{b}}, want: "B"},
 		{name: "other tags", state: both, place: &api.Placement{Tags: []string{"hdd"}}, want: "B"},
 		{name: "deleted", state: both, deleted: true, want: "B"},
 	} {
@@ -48,10 +48,10 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 	var p Placer
 	st := &State{Members: []string{"A", "B", "C"}}
 	for _, name := range st.Members {
-		st.Present = append(st.Present, Member{Server: name, Place: Place{Full: true}})
+		st.Present = append(st.Present, Peer{Server: name, Place: Place{Full: true}})
 	}
-	l := &meta.Listing{Stream: &meta.Stream{Members: st.Members}, Settings: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
-	if got, err := p.PlaceUpdated(st, l, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
+	a := &meta.Assignment{Record: &meta.Record{Members: st.Members}, StreamConfig: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
+	if got, err := p.PlaceUpdated(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
 		t.Errorf("it is on %v: %v", got, err)
 	}
 }

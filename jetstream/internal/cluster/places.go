@@ -14,8 +14,8 @@ const placesName = "places"
 
 // Recall reads the places that Remember has saved. Call it before any other method. The file is only
 // a hint, so one that is missing or damaged is ignored.
-func (p *Placer) Recall(s *Site) {
-	m, err := metafile.Read(s.opt.Store.FS, s.opt.Store.Dir, placesName)
+func (p *Placer) Recall(node *Node) {
+	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placesName)
 	var known map[string]Place
 	if err != nil || json.Unmarshal(m.Data, &known) != nil {
 		return
@@ -27,9 +27,9 @@ func (p *Placer) Recall(s *Site) {
 
 // Remember records where the servers are, so that it is still known when they are away, and saves
 // that when it changes. One goroutine calls it.
-func (p *Placer) Remember(s *Site) {
+func (p *Placer) Remember(node *Node) {
 	p.mu.Lock()
-	p.rememberLocked(s.State())
+	p.rememberLocked(node.State())
 	known := maps.Clone(p.known)
 	p.mu.Unlock()
 	if maps.EqualFunc(known, p.saved, isSamePlace) {
@@ -37,7 +37,7 @@ func (p *Placer) Remember(s *Site) {
 	}
 	text, err := json.Marshal(known)
 	if err == nil {
-		err = metafile.WriteHint(s.opt.Store.FS, s.opt.Store.Dir, placesName, text)
+		err = metafile.WriteHint(node.opt.Store.FS, node.opt.Store.Dir, placesName, text)
 	}
 	if err == nil { // else with the next call
 		p.saved = known
@@ -78,8 +78,8 @@ func (p *Placer) rememberLocked(st *State) {
 			}
 		}
 	}
-	for _, m := range st.Present {
-		m.Place.Obstacles = nil
-		p.known[m.Server] = m.Place
+	for _, peer := range st.Present {
+		peer.Place.Obstacles = nil
+		p.known[peer.Server] = peer.Place
 	}
 }

@@ -20,8 +20,8 @@ const ElectionTimeout = 2 * time.Second
 
 // Calls that servers send to the leader of the list.
 const (
-	CallList   = "list"   // listRequest
-	CallUnlist = "strike" // unlistRequest
+	AssignMethod   = "list"   // assignRequest
+	UnassignMethod = "strike" // unassignRequest
 )
 
 // registrarLogger logs failures.
@@ -34,11 +34,11 @@ type registrarLogger interface {
 type Registrar struct {
 	// Immutable after construction; all are required.
 	Server  string // the name of this server
-	Site    *Site
-	Streams *meta.Directory
-	Peers   *rpc.Endpoint
+	Node    *Node
+	Streams *meta.Assignments
+	RPC     *rpc.Endpoint
 	Placer  *Placer
-	Handled *rpc.Dedupe
+	Dedupe  *rpc.Dedupe
 	Log     registrarLogger
 	// Blocks reports whether a stream of a former cluster is about to take the name of a new one.
 	Blocks func(k meta.Key, id string) bool
@@ -52,17 +52,17 @@ type Registrar struct {
 	reassignedAt  time.Time
 }
 
-// listRequest asks the leader to list a stream that a server has.
-type listRequest struct {
+// assignRequest asks the leader to list a stream that a server has.
+type assignRequest struct {
 	Account string      `json:"account"`
 	Stream  string      `json:"stream"`
-	Entry   meta.Stream `json:"entry"`
+	Entry   meta.Record `json:"entry"`
 	// Offered is set if the server has found the stream on its disk: the list may have it elsewhere.
 	Offered bool `json:"offered,omitempty"`
 }
 
-// unlistRequest is a stream that a server is about to delete.
-type unlistRequest struct {
+// unassignRequest is a stream that a server is about to delete.
+type unassignRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
@@ -72,29 +72,29 @@ type unlistRequest struct {
 
 // Leader returns the server that leads the list, and whether there is one.
 func (r *Registrar) Leader() (string, bool) {
-	st := r.Site.State()
+	st := r.Node.State()
 	if st.Leads {
 		return r.Server, true
 	}
 	return st.Leader, st.Leader != "" && st.Usable
 }
 
-// Enlist puts an entry with a configuration into the list.
-func (r *Registrar) Enlist(account string, entry *meta.Stream, c *api.StreamConfig, offered bool) *api.Error {
+// Assign puts an entry with a configuration into the list.
+func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConfig, offered bool) *api.Error {
 	text, err := json.Marshal(c)
 	if err != nil {
 		return api.ErrStreamCreate.With(err)
 	}
 	entry.Config = text
-	q := &listRequest{account, c.Name, *entry, offered}
-	return r.askLeader(CallList, q, func() *api.Error { return r.listStream(q) })
+	q := &assignRequest{account, c.Name, *entry, offered}
+	return r.askLeader(AssignMethod, q, func() *api.Error { return r.assignStream(q) })
 }
 
-// Unlist marks a stream as deleted in the list, and returns when this server knows that too. reply is
+// Unassign marks a stream as deleted in the list, and returns when this server knows that too. reply is
 // that of the API call which asks for it, "" for none.
-func (r *Registrar) Unlist(account, name, id, reply string) *api.Error {
-	q := &unlistRequest{account, name, id, reply}
-	err := r.askLeader(CallUnlist, q, func() *api.Error { return r.removeListed(q) })
+func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
+	q := &unassignRequest{account, name, id, reply}
+	err := r.askLeader(UnassignMethod, q, func() *api.Error { return r.removeAssigned(q) })
 	if err == nil {
 		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
 	}
@@ -120,7 +120,7 @@ func (r *Registrar) askLeader(what string, q any, here func() *api.Error) *api.E
 
 // askServer asks the server that leads the list, for as long as it does.
 func (r *Registrar) askServer(leader, what string, q any) *api.Error {
-	err := r.Peers.Ask(leader, what, q, nil, func() bool {
+	err := r.RPC.Call(leader, what, q, nil, func() bool {
 		now, known := r.Leader()
 		return known && now != leader
 	})
@@ -133,24 +133,24 @@ func (r *Registrar) askServer(leader, what string, q any) *api.Error {
 	return nil
 }
 
-// listStream puts a stream into the list, which this server leads.
-func (r *Registrar) listStream(q *listRequest) *api.Error {
+// assignStream puts a stream into the list, which this server leads.
+func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	config := new(api.StreamConfig)
 	if err := json.Unmarshal(q.Entry.Config, config); err != nil {
 		return api.ErrBadRequest
 	}
 	r.changes.Lock()
 	defer r.changes.Unlock()
-	if q.Offered && q.Entry.Former == nil {
+	if q.Offered && q.Entry.Migrated == nil {
 		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
-			return r.listFound(q, older)
+			return r.assignFound(q, older)
 		}
 	}
-	if l := r.Streams.Live(q.Account, q.Stream); l != nil {
-		if l.ID != q.Entry.ID || q.Offered && (!slices.Equal(l.Members, q.Entry.Members) || q.Entry.Former != nil && l.Holder != q.Entry.Holder) {
+	if a := r.Streams.Live(q.Account, q.Stream); a != nil {
+		if a.ID != q.Entry.ID || q.Offered && (!slices.Equal(a.Members, q.Entry.Members) || q.Entry.Migrated != nil && a.BootstrapServer != q.Entry.BootstrapServer) {
 			return api.ErrStreamNameExist
 		}
-		q.Entry.Revision, q.Entry.Found = l.Revision+1, l.Found
+		q.Entry.Revision, q.Entry.Found = a.Revision+1, a.Found
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.Offered && !q.Entry.Created.After(old.Created) {
@@ -164,25 +164,25 @@ func (r *Registrar) listStream(q *listRequest) *api.Error {
 		return api.ErrStreamSubjectOverlap
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Put(k, &q.Entry) }))
+	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
 }
 
-// listFound lists a stream that a server has on disk, in place of older ones that conflict with it.
-func (r *Registrar) listFound(q *listRequest, older []*meta.Listing) *api.Error {
+// assignFound lists a stream that a server has on disk, in place of older ones that conflict with it.
+func (r *Registrar) assignFound(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	if r.Streams.Live(k.Account, k.Stream) == nil && r.Blocks(k, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	}
 	q.Entry.Found = time.Now().UTC()
-	return r.changeError(r.Site.Change(func(l *meta.List) error {
-		if err := l.Put(k, &q.Entry); err != nil {
+	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error {
+		if err := sm.Put(k, &q.Entry); err != nil {
 			return err
 		}
 		for _, o := range older {
-			if o.Settings.Name == q.Stream {
+			if o.StreamConfig.Name == q.Stream {
 				continue
 			}
-			if err := l.Withdraw(meta.Key{Account: q.Account, Stream: o.Settings.Name}, q.Entry.ID); err != nil {
+			if err := sm.Withdraw(meta.Key{Account: q.Account, Stream: o.StreamConfig.Name}, q.Entry.ID); err != nil {
 				r.Log.Warnf("JetStream: %v", err) // the first change is staged, and has to be proposed
 			}
 		}
@@ -190,16 +190,16 @@ func (r *Registrar) listFound(q *listRequest, older []*meta.Listing) *api.Error 
 	}))
 }
 
-// removeListed takes a stream out of the list, which this server leads.
-func (r *Registrar) removeListed(q *unlistRequest) *api.Error {
+// removeAssigned takes a stream out of the list, which this server leads.
+func (r *Registrar) removeAssigned(q *unassignRequest) *api.Error {
 	r.changes.Lock()
 	defer r.changes.Unlock()
-	if l := r.Streams.Live(q.Account, q.Stream); l == nil || l.ID != q.ID {
+	if a := r.Streams.Live(q.Account, q.Stream); a == nil || a.ID != q.ID {
 		return nil
 	}
-	r.Handled.Admit(q.Reply, q.Stream, false) // this server may see the call only now, and would answer "not found"
+	r.Dedupe.Admit(q.Reply, q.Stream, false) // this server may see the call only now, and would answer "not found"
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.changeError(r.Site.Change(func(l *meta.List) error { return l.Delete(k) }))
+	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
 }
 
 func (r *Registrar) changeError(err error) *api.Error {
@@ -212,18 +212,18 @@ func (r *Registrar) changeError(err error) *api.Error {
 	return api.ErrClusterNotAvail
 }
 
-// Answer handles a CallList or CallUnlist from another server.
-func (r *Registrar) Answer(c *rpc.Request) *api.Error {
-	if c.What == CallList {
-		q := new(listRequest)
+// Serve handles a AssignMethod or UnassignMethod from another server.
+func (r *Registrar) Serve(c *rpc.Request) *api.Error {
+	if c.What == AssignMethod {
+		q := new(assignRequest)
 		if err := c.Read(q); err != nil {
 			return err
 		}
-		return r.listStream(q)
+		return r.assignStream(q)
 	}
-	q := new(unlistRequest)
+	q := new(unassignRequest)
 	if err := c.Read(q); err != nil {
 		return err
 	}
-	return r.removeListed(q)
+	return r.removeAssigned(q)
 }

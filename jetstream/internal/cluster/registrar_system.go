@@ -18,13 +18,13 @@ const reassignInterval = 10 * time.Second
 // RemoveServer removes a server from the meta group, which this server must lead, and gives its replicas
 // to others. [JC-37]
 func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
-	st := r.Site.State()
+	st := r.Node.State()
 	server := findServer(st, matches)
 	if st.Memberships[server].RenamedTo != "" && !slices.Contains(st.Members, server) {
 		r.reassignAll()
 		return nil // its new name has taken its place
 	}
-	if err := r.membershipError(r.Site.Remove(server)); err != nil {
+	if err := r.membershipError(r.Node.Remove(server)); err != nil {
 		return err
 	}
 	r.await(func(st *State) bool { return st.Memberships[server].Removed })
@@ -35,7 +35,7 @@ func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
 
 // AdmitServer lets a removed server join the meta group again, which this server must lead.
 func (r *Registrar) AdmitServer(matches func(server string) bool) *api.Error {
-	return r.membershipError(r.Site.Admit(findServer(r.Site.State(), matches)))
+	return r.membershipError(r.Node.Admit(findServer(r.Node.State(), matches)))
 }
 
 // findServer returns a server that is or was a member of the meta group, "" if none matches.
@@ -59,7 +59,7 @@ func (r *Registrar) membershipError(err error) *api.Error {
 
 // await waits until done returns true, for ElectionTimeout at most.
 func (r *Registrar) await(done func(st *State) bool) {
-	for deadline := time.Now().Add(ElectionTimeout); !done(r.Site.State()) && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(ElectionTimeout); !done(r.Node.State()) && time.Now().Before(deadline); {
 		<-time.After(raft.TickInterval / 10)
 	}
 }
@@ -67,7 +67,7 @@ func (r *Registrar) await(done func(st *State) bool) {
 // Maintain moves assignments off removed and renamed servers, if this server leads the meta group. So a
 // new leader finishes what the last one has begun. One goroutine calls it, each second.
 func (r *Registrar) Maintain() {
-	st := r.Site.State()
+	st := r.Node.State()
 	if !st.Leads {
 		r.reassignedFor = nil
 		return
@@ -89,9 +89,9 @@ func (r *Registrar) Maintain() {
 func (r *Registrar) reassignAll() {
 	r.changes.Lock()
 	defer r.changes.Unlock()
-	for k, l := range r.Streams.All() {
-		entry := r.reassign(r.Site.State(), k, l)
-		if entry != nil && r.changeError(r.Site.Change(func(l *meta.List) error { return l.Put(k, entry) })) != nil {
+	for k, a := range r.Streams.All() {
+		entry := r.reassign(r.Node.State(), k, a)
+		if entry != nil && r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, entry) })) != nil {
 			return
 		}
 	}
@@ -99,12 +99,12 @@ func (r *Registrar) reassignAll() {
 
 // reassign returns the next assignment of a stream, nil if it stays as it is. A stream with no other
 // server to go to has one replica fewer until there is one, but keeps its last.
-func (r *Registrar) reassign(st *State, k meta.Key, l *meta.Listing) *meta.Stream {
+func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Record {
 	leaves := func(server string) bool { return st.Memberships[server].Removed }
-	entry := *l.Stream
-	entry.Members, entry.Holder = st.Memberships.CurrentNames(l.Members), st.Memberships.CurrentName(l.Holder)
-	if l.Group != "" && slices.ContainsFunc(entry.Members, leaves) {
-		servers, err := r.Placer.PlaceWithout(st, &meta.Listing{Stream: &entry, Settings: l.Settings}, leaves)
+	entry := *a.Record
+	entry.Members, entry.BootstrapServer = st.Memberships.CurrentNames(a.Members), st.Memberships.CurrentName(a.BootstrapServer)
+	if a.Group != "" && slices.ContainsFunc(entry.Members, leaves) {
+		servers, err := r.Placer.PlaceWithout(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig}, leaves)
 		if err != nil {
 			servers = slices.DeleteFunc(slices.Clone(entry.Members), leaves)
 		}
@@ -115,10 +115,10 @@ func (r *Registrar) reassign(st *State, k meta.Key, l *meta.Listing) *meta.Strea
 			r.Log.Warnf("JetStream stream '%s > %s' has one replica fewer until another server can have it", k.Account, k.Stream)
 		}
 	}
-	if slices.Equal(entry.Members, l.Members) && entry.Holder == l.Holder {
+	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {
 		return nil
 	}
-	if o := l.Origin; o != nil {
+	if o := a.Origin; o != nil {
 		entry.Origin = &meta.Origin{Members: st.Memberships.CurrentNames(o.Members), Placement: o.Placement}
 	}
 	entry.Revision++
@@ -128,14 +128,14 @@ func (r *Registrar) reassign(st *State, k meta.Key, l *meta.Listing) *meta.Strea
 // DeleteAll deletes the streams of an account from the list, and returns how many there were. The
 // servers that have them remove their files when they hear of it. [JC-63]
 func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
-	for k, l := range r.Streams.All() {
+	for k, a := range r.Streams.All() {
 		if k.Account != account {
 			continue
 		}
-		if err := r.Unlist(account, k.Stream, l.ID, ""); err != nil {
+		if err := r.Unassign(account, k.Stream, a.ID, ""); err != nil {
 			return deleted, err
 		}
 		deleted++
 	}
-	return deleted, r.changeError(r.Site.Change(func(l *meta.List) error { return l.NotePurged(account) }))
+	return deleted, r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.NotePurged(account) }))
 }

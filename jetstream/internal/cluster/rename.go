@@ -58,15 +58,15 @@ func (ms Memberships) checkName(server string, disk uint64, assigned bool) error
 }
 
 // checkOwnName is checkName for this server.
-func (s *Site) checkOwnName(assigned bool) error {
-	disk, _ := s.driver.host.DiskOf(s.opt.Server)
-	return s.memberships.checkName(s.opt.Server, disk, assigned)
+func (node *Node) checkOwnName(assigned bool) error {
+	disk, _ := node.driver.host.DiskOf(node.opt.Server)
+	return node.memberships.checkName(node.opt.Server, disk, assigned)
 }
 
 // isAssigned reports whether a stream is assigned to a server.
-func (s *Site) isAssigned(server string) (yes bool) {
-	if s.list != nil {
-		s.list.Each(func(_ meta.Key, st *meta.Stream) { yes = yes || slices.Contains(st.Members, server) })
+func (node *Node) isAssigned(server string) (yes bool) {
+	if node.meta != nil {
+		node.meta.Each(func(_ meta.Key, st *meta.Record) { yes = yes || slices.Contains(st.Members, server) })
 	}
 	return yes
 }

@@ -11,9 +11,9 @@ import (
 
 // Others returns the other servers with streams that are there.
 func (s *State) Others(own string) (list []string) {
-	for _, m := range s.Present {
-		if m.Server != own {
-			list = append(list, m.Server)
+	for _, peer := range s.Present {
+		if peer.Server != own {
+			list = append(list, peer.Server)
 		}
 	}
 	return list
@@ -36,8 +36,8 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 		}
 		r := &api.Replica{Name: name, Offline: !s.isOnline(name), Peer: PeerID(name)}
 		r.Current = !r.Offline && (s.Leads || name == s.Leader)
-		if m := s.findPresent(name); m != nil {
-			r.Active = time.Since(m.Heard)
+		if peer := s.findPresent(name); peer != nil {
+			r.Active = time.Since(peer.Heard)
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
@@ -46,7 +46,7 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 
 // Replicas describes the other copies of a stream as this server knows them, whether or not it
 // leads. If all is set, its own copy is included.
-func (s *State) Replicas(own string, others []raft.Copy, leader string, all bool) (list []*api.Replica) {
+func (s *State) Replicas(own string, others []raft.Progress, leader string, all bool) (list []*api.Replica) {
 	if all {
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
 	}
@@ -63,11 +63,11 @@ func (s *State) Replicas(own string, others []raft.Copy, leader string, all bool
 // AddLost adds to a stream's replicas the servers that should have a copy, are away, and do not
 // belong to its group, as after a rescue. Operators have to see them to replace them: the nats
 // command refuses to remove a peer from a stream without replicas.
-func (s *State) AddLost(replicas []*api.Replica, l *meta.Listing) []*api.Replica {
-	if l == nil {
+func (s *State) AddLost(replicas []*api.Replica, a *meta.Assignment) []*api.Replica {
+	if a == nil {
 		return replicas
 	}
-	for _, server := range l.Members {
+	for _, server := range a.Members {
 		if !s.IsPresent(server) && !slices.ContainsFunc(replicas, func(r *api.Replica) bool { return r.Name == server }) {
 			replicas = append(replicas, &api.Replica{Name: server, Offline: true, Peer: PeerID(server)})
 		}
@@ -77,11 +77,11 @@ func (s *State) AddLost(replicas []*api.Replica, l *meta.Listing) []*api.Replica
 
 // Obstacle returns what keeps a server from having a stream's replica, "" if nothing is known.
 func (s *State) Obstacle(server string, k meta.Key) string {
-	m := s.findPresent(server)
-	if m == nil {
+	peer := s.findPresent(server)
+	if peer == nil {
 		return "the server is offline"
 	}
-	for _, o := range m.Place.Obstacles {
+	for _, o := range peer.Place.Obstacles {
 		if o.Account == k.Account && (o.Stream == "" || o.Stream == k.Stream) {
 			return o.Why
 		}
@@ -90,18 +90,18 @@ func (s *State) Obstacle(server string, k meta.Key) string {
 }
 
 // Desired returns where the copies of a stream should be, and what the change is waiting for. [JC-14]
-func (p *Placer) Desired(st *State, l *meta.Listing, typ, text string) *api.Desired {
-	d := l.Desired(PeerID, typ, text)
-	d.Name = p.ClusterOf(st, l.Members)
+func (p *Placer) Desired(st *State, a *meta.Assignment, typ, text string) *api.Desired {
+	d := a.Desired(PeerID, typ, text)
+	d.Name = p.ClusterOf(st, a.Members)
 	return d
 }
 
 // DescribeOffline returns what a listing shows of a stream whose servers are all away, nil if one is there.
 // [JC-49]
-func (p *Placer) DescribeOffline(st *State, l *meta.Listing) *api.StreamInfo {
-	if l == nil || slices.ContainsFunc(l.Members, st.IsPresent) {
+func (p *Placer) DescribeOffline(st *State, a *meta.Assignment) *api.StreamInfo {
+	if a == nil || slices.ContainsFunc(a.Members, st.IsPresent) {
 		return nil
 	}
-	c := &api.ClusterInfo{Name: p.ClusterOf(st, l.Members), Replicas: st.AddLost(nil, l)}
-	return &api.StreamInfo{Config: l.Settings, Created: &l.Created, State: new(api.StreamState), Cluster: c, Time: new(time.Now().UTC())}
+	c := &api.ClusterInfo{Name: p.ClusterOf(st, a.Members), Replicas: st.AddLost(nil, a)}
+	return &api.StreamInfo{Config: a.StreamConfig, Created: &a.Created, State: new(api.StreamState), Cluster: c, Time: new(time.Now().UTC())}
 }

@@ -7,8 +7,8 @@ import (
 
 // IsDiskFull reports whether a server has announced that its disk is full.
 func (s *State) IsDiskFull(server string) bool {
-	m := s.findPresent(server)
-	return m != nil && m.Place.DiskFull
+	peer := s.findPresent(server)
+	return peer != nil && peer.Place.DiskFull
 }
 
 // HasFullDisk reports whether any server has announced that.
@@ -34,16 +34,16 @@ func (s *State) LacksSpace(servers []string) bool {
 }
 
 // Announce tells the other servers of this one's Place now, rather than within a second.
-func (s *Site) Announce() {
-	s.driver.events.Push(func() {
-		s.announceSelf()
-		s.stale = true
+func (node *Node) Announce() {
+	node.driver.events.Push(func() {
+		node.announceSelf()
+		node.stale = true
 	})
 }
 
 // Stalled returns for how long the journal has been waiting for space on the disk, 0 if it is not.
-func (s *Site) Stalled() time.Duration {
-	if since := s.driver.stalled.Load(); since != nil {
+func (node *Node) Stalled() time.Duration {
+	if since := node.driver.stalled.Load(); since != nil {
 		return time.Since(*since)
 	}
 	return 0

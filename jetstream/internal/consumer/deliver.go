@@ -105,7 +105,7 @@ func (c *Consumer) loadNext() (delivery, bool) {
 		seq, err := c.peekNext()
 		switch {
 		case err == nil:
-			if seq > c.stream.LastAgreed() || !c.replay.isDue(c) {
+			if seq > c.stream.LastCommitted() || !c.replay.isDue(c) {
 				return delivery{}, false
 			}
 			return delivery{seq, 1}, true

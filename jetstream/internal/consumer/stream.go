@@ -17,10 +17,10 @@ import (
 type Stream interface {
 	// Config returns the configuration in force.
 	Config() *api.StreamConfig
-	// LastSeq returns the sequence of the last message, LastAgreed that of the last one which
+	// LastSeq returns the sequence of the last message, LastCommitted that of the last one which
 	// may be delivered.
 	LastSeq() uint64
-	LastAgreed() uint64
+	LastCommitted() uint64
 
 	// Propose applies a change to a consumer's state as part of this turn, and returns its count; see
 	// ChangeKind.

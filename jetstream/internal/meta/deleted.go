@@ -17,13 +17,13 @@ func remember(list []string, name string) []string {
 }
 
 // inherit returns s with the deletions of the entry that it replaces, which may be nil.
-func (s *Stream) inherit(old *Stream) *Stream {
-	next := *s
+func (rec *Record) inherit(old *Record) *Record {
+	next := *rec
 	if next.Deletions = nil; old == nil {
 		return &next
 	}
-	next.Deletions = slices.DeleteFunc(slices.Clone(old.Deletions), func(id string) bool { return id == s.ID })
-	if !old.Deleted.IsZero() && old.ID != s.ID {
+	next.Deletions = slices.DeleteFunc(slices.Clone(old.Deletions), func(id string) bool { return id == rec.ID })
+	if !old.Deleted.IsZero() && old.ID != rec.ID {
 		next.Deletions = remember(next.Deletions, old.ID)
 	}
 	return &next
@@ -31,22 +31,22 @@ func (s *Stream) inherit(old *Stream) *Stream {
 
 // NoteDissolved records that the stream's group has ended, and that its last member has all that was
 // ever acknowledged.
-func (s *Stream) NoteDissolved() { s.Dissolved = remember(s.Dissolved, s.Group) }
+func (rec *Record) NoteDissolved() { rec.Dissolved = remember(rec.Dissolved, rec.Group) }
 
 // Drops reports whether a server's replica in a group of this stream is obsolete: the group was
 // dissolved, and the stream went on from another server.
-func (s *Stream) Drops(group, server string) bool {
-	kept := s.Holder == server || s.Group == "" && slices.Contains(s.Members, server)
-	return !kept && group != s.Group && slices.Contains(s.Dissolved, group)
+func (rec *Record) Drops(group, server string) bool {
+	kept := rec.BootstrapServer == server || rec.Group == "" && slices.Contains(rec.Members, server)
+	return !kept && group != rec.Group && slices.Contains(rec.Dissolved, group)
 }
 
 // purgeName is that of the tombstone which records an account's purge. Stream names have no slash.
 const purgeName = "account/purged"
 
 // IsPurge reports whether the entry is no stream, but says that its account was purged when it was deleted.
-func (s *Stream) IsPurge() bool { return s.ID == purgeName }
+func (rec *Record) IsPurge() bool { return rec.ID == purgeName }
 
 // NotePurged records that an account was purged. Only the leader may call it.
-func (l *List) NotePurged(account string) error {
-	return l.Put(Key{account, purgeName}, &Stream{ID: purgeName, Deleted: time.Now().UTC()})
+func (sm *StateMachine) NotePurged(account string) error {
+	return sm.Put(Key{account, purgeName}, &Record{ID: purgeName, Deleted: time.Now().UTC()})
 }

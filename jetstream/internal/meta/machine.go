@@ -7,20 +7,20 @@ import (
 )
 
 // Applied returns the index of the last entry that is in the list.
-func (l *List) Applied() uint64 { return l.store.State().Applied }
+func (sm *StateMachine) Applied() uint64 { return sm.store.State().Applied }
 
-// Redo applies an entry of another leader.
-func (l *List) Redo(index uint64, entry []byte) error {
-	if l.failed != nil {
-		return l.failed
+// Apply applies an entry of another leader.
+func (sm *StateMachine) Apply(index uint64, entry []byte) error {
+	if sm.failed != nil {
+		return sm.failed
 	}
-	list, err := l.applyWith(func(seen func(*store.Record)) error { return l.store.Redo(index, entry, seen) })
-	l.reportChanges(list)
+	list, err := sm.applyWith(func(seen func(*store.Record)) error { return sm.store.Apply(index, entry, seen) })
+	sm.reportChanges(list)
 	return err
 }
 
 // applyWith calls do, which adds records to the store, and applies and returns the changes in them.
-func (l *List) applyWith(do func(seen func(*store.Record)) error) (list []change, err error) {
+func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list []change, err error) {
 	var bad error
 	err = do(func(r *store.Record) {
 		c, err := parseChange(r)
@@ -28,80 +28,80 @@ func (l *List) applyWith(do func(seen func(*store.Record)) error) (list []change
 			bad = err
 			return
 		}
-		l.streams[c.key] = c.stream
+		sm.streams[c.key] = c.stream
 		list = append(list, c)
 	})
-	if err = errors.Join(err, bad); err == nil && l.store.State().Messages != uint64(len(l.streams)) {
-		err = l.loadAll() // some were forgotten
+	if err = errors.Join(err, bad); err == nil && sm.store.State().Messages != uint64(len(sm.streams)) {
+		err = sm.loadAll() // some were forgotten
 	}
 	return list, err
 }
 
-func (l *List) reportChanges(list []change) {
+func (sm *StateMachine) reportChanges(list []change) {
 	for _, c := range list {
-		l.agreed(c.key, c.stream)
+		sm.committed(c.key, c.stream)
 	}
 }
 
-// Release is called when the leader's own work is agreed on up to an index.
-func (l *List) Release(index uint64) error {
-	if l.failed != nil {
-		return l.failed
+// Committed is called when the leader's own work is agreed on up to an index.
+func (sm *StateMachine) Committed(index uint64) error {
+	if sm.failed != nil {
+		return sm.failed
 	}
-	if err := l.store.Release(index); err != nil {
+	if err := sm.store.Release(index); err != nil {
 		return err
 	}
-	for len(l.ahead) > 0 && l.ahead[0].index <= index {
-		l.reportChanges(l.ahead[0].changes)
-		l.ahead = l.ahead[1:]
+	for len(sm.uncommitted) > 0 && sm.uncommitted[0].index <= index {
+		sm.reportChanges(sm.uncommitted[0].changes)
+		sm.uncommitted = sm.uncommitted[1:]
 	}
 	return nil
 }
 
 // Lead is called when this server leads the list from now on.
-func (l *List) Lead(uint64) {
-	l.leads = true
+func (sm *StateMachine) Lead(uint64) {
+	sm.leads = true
 	// It removes nothing: all copies have one message for each stream.
-	l.failed = errors.Join(l.failed, l.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
+	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 
 // Follow is called when this server does not lead, and rolls back what was not agreed on. If that
 // fails, so does the next entry, which ends the group on this server.
-func (l *List) Follow(string) {
-	if !l.leads {
+func (sm *StateMachine) Follow(string) {
+	if !sm.leads {
 		return
 	}
-	l.leads, l.staged, l.ahead = false, nil, nil
-	l.failed = errors.Join(l.failed, l.store.SetLimits(store.Limits{}), l.store.Rollback(), l.loadAll())
+	sm.leads, sm.staged, sm.uncommitted = false, nil, nil
+	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{}), sm.store.Rollback(), sm.loadAll())
 }
 
-// State returns a part of the list for a copy that lacks what the group's log has forgotten.
-func (l *List) State(index uint64, ask []byte) ([]byte, error) {
-	return l.source.State(l.store, index, ask)
+// Snapshot returns a part of the list for a copy that lacks what the group's log has forgotten.
+func (sm *StateMachine) Snapshot(index uint64, ask []byte) ([]byte, error) {
+	return sm.sender.Snapshot(sm.store, index, ask)
 }
 
-// Install takes a part that State has returned on another copy.
-func (l *List) Install(index uint64, part []byte, first bool) (ask []byte, err error) {
-	list, err := l.applyWith(func(seen func(*store.Record)) error {
-		ask, err = l.target.Install(l.store, index, part, first, seen)
+// InstallSnapshot takes a part that State has returned on another copy.
+func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error) {
+	list, err := sm.applyWith(func(seen func(*store.Record)) error {
+		ask, err = sm.receiver.InstallSnapshot(sm.store, index, part, first, seen)
 		return err
 	})
-	l.reportChanges(list)
+	sm.reportChanges(list)
 	return ask, err
 }
 
 // Sync syncs the list to disk and returns the index that it covers, up to which the group's log may
 // be cut.
-func (l *List) Sync() (applied uint64, err error) {
-	applied = l.Applied()
-	return applied, l.store.Sync()
+func (sm *StateMachine) Sync() (applied uint64, err error) {
+	applied = sm.Applied()
+	return applied, sm.store.Sync()
 }
 
 // Maintain frees the disk space of what later changes have replaced. Any goroutine may call it.
-func (l *List) Maintain() error {
-	_, err := l.store.Maintain(0)
+func (sm *StateMachine) Maintain() error {
+	_, err := sm.store.Maintain(0)
 	return err
 }
 
 // Close closes the list.
-func (l *List) Close() error { return l.store.Close() }
+func (sm *StateMachine) Close() error { return sm.store.Close() }

@@ -30,7 +30,7 @@ const (
 var neverExpires = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // PutMembership adds or replaces the record of a server. Only the leader may call it.
-func (l *List) PutMembership(m Membership) error {
+func (sm *StateMachine) PutMembership(m Membership) error {
 	k := Key{membershipAccount, membershipPrefix + base64.RawURLEncoding.EncodeToString([]byte(m.Server))}
-	return l.Put(k, &Stream{ID: k.Stream, Deleted: neverExpires, Membership: &m})
+	return sm.Put(k, &Record{ID: k.Stream, Deleted: neverExpires, Membership: &m})
 }

@@ -12,15 +12,15 @@ import (
 
 // YieldsTo reports whether a stream that was created at some time is the successor of s: it is newer, and
 // already existed when s was found on a disk.
-func (s *Stream) YieldsTo(created time.Time) bool {
-	return s.Created.Before(created) && created.Before(s.Found)
+func (rec *Record) YieldsTo(created time.Time) bool {
+	return rec.Created.Before(created) && created.Before(rec.Found)
 }
 
 // Conflicts returns the streams of an account that have the name of c, or a subject in common with it.
-func (d *Directory) Conflicts(account string, c *api.StreamConfig) (list []*Listing) {
-	d.Each(account, func(name string, l *Listing) bool {
-		if name == c.Name || l.Settings.Overlap(c) {
-			list = append(list, l)
+func (as *Assignments) Conflicts(account string, c *api.StreamConfig) (list []*Assignment) {
+	as.Each(account, func(name string, a *Assignment) bool {
+		if name == c.Name || a.StreamConfig.Overlap(c) {
+			list = append(list, a)
 		}
 		return true
 	})
@@ -29,10 +29,10 @@ func (d *Directory) Conflicts(account string, c *api.StreamConfig) (list []*List
 
 // Predecessors returns the streams that conflict with one that was found on a disk, and whether all of them
 // yield to it. A replicated stream yields only its name.
-func (d *Directory) Predecessors(account string, c *api.StreamConfig, created time.Time) (list []*Listing, ok bool) {
-	list = d.Conflicts(account, c)
-	for _, l := range list {
-		if !l.YieldsTo(created) || l.Group != "" && l.Settings.Name != c.Name {
+func (as *Assignments) Predecessors(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
+	list = as.Conflicts(account, c)
+	for _, a := range list {
+		if !a.YieldsTo(created) || a.Group != "" && a.StreamConfig.Name != c.Name {
 			return nil, false
 		}
 	}
@@ -41,9 +41,9 @@ func (d *Directory) Predecessors(account string, c *api.StreamConfig, created ti
 
 // HasSuccessor reports whether a newer stream has the name of a stream or, if it was found on a disk, one
 // of its subjects.
-func (d *Directory) HasSuccessor(account string, c *api.StreamConfig, created time.Time) bool {
-	for _, l := range d.Conflicts(account, c) {
-		if l.Created.After(created) && (l.Settings.Name == c.Name || !l.Found.IsZero()) {
+func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created time.Time) bool {
+	for _, a := range as.Conflicts(account, c) {
+		if a.Created.After(created) && (a.StreamConfig.Name == c.Name || !a.Found.IsZero()) {
 			return true
 		}
 	}
@@ -52,6 +52,6 @@ func (d *Directory) HasSuccessor(account string, c *api.StreamConfig, created ti
 
 // Withdraw takes a stream out of the list for its successor, without deleting it: the tombstone has the
 // successor's ID. Only the leader may call it.
-func (l *List) Withdraw(k Key, successor string) error {
-	return l.Put(k, &Stream{ID: successor, Deleted: time.Now().UTC()})
+func (sm *StateMachine) Withdraw(k Key, successor string) error {
+	return sm.Put(k, &Record{ID: successor, Deleted: time.Now().UTC()})
 }

@@ -18,8 +18,8 @@ import (
 // together again (jetstream/internal/migrate). This file records what that needs: the position of each copy,
 // and which streams the cluster had.
 
-// FormerList is the list of streams of a cluster of nats-servers, as one of them had it.
-type FormerList struct {
+// NATSMeta is the list of streams of a cluster of nats-servers, as one of them had it.
+type NATSMeta struct {
 	// Term and Index tell which of two lists is newer.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
@@ -29,16 +29,16 @@ type FormerList struct {
 	IDs []string `json:"ids"`
 }
 
-// formerListName is the file with the list, beside the records of imported streams.
-const formerListName = "list"
+// natsMetaName is the file with the list, beside the records of imported streams.
+const natsMetaName = "list"
 
-// ReadFormerList returns the list that was taken over into a server's folder, nil if there was none.
-func ReadFormerList(disk vfs.FS, dir string) (*FormerList, error) {
-	m, err := metafile.Read(disk, path.Join(dir, importedDir), formerListName)
+// ReadNATSMeta returns the list that was taken over into a server's folder, nil if there was none.
+func ReadNATSMeta(disk vfs.FS, dir string) (*NATSMeta, error) {
+	m, err := metafile.Read(disk, path.Join(dir, importedDir), natsMetaName)
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil, nil
 	}
-	l := new(FormerList)
+	l := new(NATSMeta)
 	if err == nil {
 		err = json.Unmarshal(m.Data, l)
 	}
@@ -55,8 +55,8 @@ func (imp *importer) openCluster(root fs.FS) error {
 		return nil
 	}
 	c := imp.cluster
-	l := &FormerList{Term: c.Term, Index: c.Index, Servers: c.Servers}
-	if old, err := ReadFormerList(imp.FS, imp.Dir); err == nil && old != nil && old.Term == l.Term && old.Index == l.Index {
+	l := &NATSMeta{Term: c.Term, Index: c.Index, Servers: c.Servers}
+	if old, err := ReadNATSMeta(imp.FS, imp.Dir); err == nil && old != nil && old.Term == l.Term && old.Index == l.Index {
 		return nil
 	}
 	for ref, a := range c.Streams {
@@ -68,7 +68,7 @@ func (imp *importer) openCluster(root fs.FS) error {
 	slices.Sort(l.IDs)
 	text, err := json.Marshal(l)
 	if err == nil {
-		err = metafile.Write(imp.FS, path.Join(imp.Dir, importedDir), formerListName, text)
+		err = metafile.Write(imp.FS, path.Join(imp.Dir, importedDir), natsMetaName, text)
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool,
 		return alone, err
 	}
 	meta, _, err := layout.ReadPlaced(imp.FS, dir)
-	if err != nil || meta.Former == nil || imp.DryRun || !alone && !changed {
+	if err != nil || meta.Migrated == nil || imp.DryRun || !alone && !changed {
 		return false, err
 	}
 	if changed {
@@ -93,7 +93,7 @@ func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool,
 		}
 		return true, layout.Clear(imp.FS, dir, layout.DeletedFile, importingName)
 	}
-	meta.Former = nil
+	meta.Migrated = nil
 	text, err := json.Marshal(meta)
 	if err == nil {
 		err = metafile.Write(imp.FS, dir, layout.StreamFile, text)

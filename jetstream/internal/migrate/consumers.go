@@ -15,71 +15,71 @@ import (
 )
 
 // copyConsumers copies the consumers. One that cannot be read is left out, with a note.
-func (c *streamCopy) copyConsumers() error {
-	for i := range c.from.Consumers {
-		from := &c.from.Consumers[i]
-		if err := c.copyConsumer(from); err != nil {
+func (si *streamImport) copyConsumers() error {
+	for i := range si.from.Consumers {
+		from := &si.from.Consumers[i]
+		if err := si.copyConsumer(from); err != nil {
 			return fmt.Errorf("consumer %q: %w", from.Name, err)
 		}
 	}
-	if err := c.copyCursors(); err != nil {
+	if err := si.copyCursors(); err != nil {
 		return err
 	}
-	return c.store.Commit(0)
+	return si.store.Commit(0)
 }
 
 // copyCursors sets where the copying of the stream's sources goes on.
-func (c *streamCopy) copyCursors() error {
-	for _, src := range c.config.Sources {
-		if err := c.resetConsumer(source.CursorName(src), c.mark.Sources.state(src)); err != nil {
+func (si *streamImport) copyCursors() error {
+	for _, cfg := range si.config.Sources {
+		if err := si.resetConsumer(source.CursorName(cfg), si.mark.Sources.state(cfg)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *streamCopy) copyConsumer(from *natsstore.Consumer) error {
+func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 	if from.Err != nil {
-		c.from.Notes = append(c.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, from.Err))
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, from.Err))
 		return nil
 	}
 	cfg, err := readConsumer(from.Config, from.Name)
 	if err != nil {
-		c.from.Notes = append(c.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, err))
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q is left out: %v", from.Name, err))
 		return nil
 	}
 	if from.StateErr != nil {
-		c.from.Notes = append(c.from.Notes, fmt.Sprintf("consumer %q begins anew, and may deliver messages again: %v", from.Name, from.StateErr))
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q begins anew, and may deliver messages again: %v", from.Name, from.StateErr))
 	}
 	if cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
-		c.from.Notes = append(c.from.Notes, fmt.Sprintf("nats-server has copied this stream by consumer %q. If midge has the copy now, that reads by another one: "+
-			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, c.from.Name, from.Name))
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("nats-server has copied this stream by consumer %q. If midge has the copy now, that reads by another one: "+
+			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.from.Name, from.Name))
 	}
-	meta := c.metaOf(from, cfg)
-	state := positionOf(c.store, from.State, &meta, c.mark.Began)
-	if err := c.resetConsumer(from.Name, state); err != nil {
+	meta := si.metaOf(from, cfg)
+	state := positionOf(si.store, from.State, &meta, si.mark.Began)
+	if err := si.resetConsumer(from.Name, state); err != nil {
 		return err
 	}
 	text, err := json.Marshal(&meta)
 	if err != nil {
 		return err
 	}
-	folder := path.Join(c.dir, layout.ConsumersDir)
+	folder := path.Join(si.dir, layout.ConsumersDir)
 	if layout.Passing(cfg) {
-		folder = path.Join(c.dir, layout.PassingDir)
+		folder = path.Join(si.dir, layout.PassingDir)
 	}
-	name, err := layout.ConsumerFile(c.imp.FS, folder, from.Name)
+	name, err := layout.ConsumerFile(si.imp.FS, folder, from.Name)
 	if err != nil {
 		return err
 	}
-	return metafile.Write(c.imp.FS, folder, name, text)
+	return metafile.Write(si.imp.FS, folder, name, text)
 }
 
 // metaOf returns what midge keeps of a consumer beside its position.
-func (c *streamCopy) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig) layout.ConsumerMeta {
+func (si *streamImport) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig) layout.ConsumerMeta {
 	meta := layout.ConsumerMeta{Name: from.Name, Created: from.Created, Config: cfg}
 	if from.Created.Year() < 2 { // ephemeral ones lose it at a restart
-		meta.Created = c.from.Created
+		meta.Created = si.from.Created
 	}
 	return meta
 }
@@ -132,8 +132,8 @@ func restartLastWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	s.Delivered, s.AckFloor = delivered, floor
 }
 
-func (c *streamCopy) resetConsumer(name string, state store.ConsumerState) error {
-	to, err := c.store.Consumer(name)
+func (si *streamImport) resetConsumer(name string, state store.ConsumerState) error {
+	to, err := si.store.Consumer(name)
 	if err != nil {
 		return err
 	}
@@ -142,9 +142,9 @@ func (c *streamCopy) resetConsumer(name string, state store.ConsumerState) error
 }
 
 // compareConsumers compares the positions of the consumers.
-func (c *streamCopy) compareConsumers() error {
-	return c.eachPosition(func(name string, want store.ConsumerState) error {
-		got, err := c.store.Consumer(name)
+func (si *streamImport) compareConsumers() error {
+	return si.eachPosition(func(name string, want store.ConsumerState) error {
+		got, err := si.store.Consumer(name)
 		if err == nil && !got.State().Equal(&want) {
 			err = fmt.Errorf("consumer %q: %w", name, errDiffers)
 		}
@@ -153,9 +153,9 @@ func (c *streamCopy) compareConsumers() error {
 }
 
 // eachPosition calls f with the position of each consumer that is not left out.
-func (c *streamCopy) eachPosition(f func(name string, state store.ConsumerState) error) error {
-	for i := range c.from.Consumers {
-		from := &c.from.Consumers[i]
+func (si *streamImport) eachPosition(f func(name string, state store.ConsumerState) error) error {
+	for i := range si.from.Consumers {
+		from := &si.from.Consumers[i]
 		if from.Err != nil {
 			continue
 		}
@@ -163,8 +163,8 @@ func (c *streamCopy) eachPosition(f func(name string, state store.ConsumerState)
 		if err != nil {
 			continue // it was left out
 		}
-		meta := c.metaOf(from, cfg)
-		if err := f(from.Name, positionOf(c.store, from.State, &meta, c.mark.Began)); err != nil {
+		meta := si.metaOf(from, cfg)
+		if err := f(from.Name, positionOf(si.store, from.State, &meta, si.mark.Began)); err != nil {
 			return err
 		}
 	}

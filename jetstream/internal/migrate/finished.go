@@ -32,9 +32,9 @@ func (r *reader) finished(m *store.Record) bool {
 }
 
 // findReaders returns the consumers, or nil if one was left out, since its needs are unknown.
-func (c *streamCopy) findReaders() (list []reader, last uint64, err error) {
-	for i := range c.from.Consumers {
-		from := &c.from.Consumers[i]
+func (si *streamImport) findReaders() (list []reader, last uint64, err error) {
+	for i := range si.from.Consumers {
+		from := &si.from.Consumers[i]
 		if from.Err != nil {
 			return nil, 0, nil
 		}
@@ -42,7 +42,7 @@ func (c *streamCopy) findReaders() (list []reader, last uint64, err error) {
 		if err != nil {
 			return nil, 0, nil //nolint:nilerr // it was left out, which is said
 		}
-		position, err := c.store.Consumer(from.Name)
+		position, err := si.store.Consumer(from.Name)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -53,8 +53,8 @@ func (c *streamCopy) findReaders() (list []reader, last uint64, err error) {
 }
 
 // eachFinished calls do for the messages that a consumer wanted and none needs any more.
-func (c *streamCopy) eachFinished(do func(seq uint64) error) error {
-	readers, last, err := c.findReaders()
+func (si *streamImport) eachFinished(do func(seq uint64) error) error {
+	readers, last, err := si.findReaders()
 	if err != nil || len(readers) == 0 {
 		return err
 	}
@@ -62,7 +62,7 @@ func (c *streamCopy) eachFinished(do func(seq uint64) error) error {
 	wants := func(r reader) bool { return r.wants(&rec) }
 	needs := func(r reader) bool { return r.wants(&rec) && !r.finished(&rec) }
 	for seq := uint64(1); seq <= last; seq++ {
-		if seq, err = c.store.Next(nil, seq, &rec); err != nil || seq > last {
+		if seq, err = si.store.Next(nil, seq, &rec); err != nil || seq > last {
 			return nil //nolint:nilerr // there is none: the comparison has read them all
 		}
 		if slices.ContainsFunc(readers, wants) && !slices.ContainsFunc(readers, needs) {
@@ -77,23 +77,23 @@ func (c *streamCopy) eachFinished(do func(seq uint64) error) error {
 // findReturned looks for messages that have reappeared although all consumers have finished with
 // them: releases before 2.10 lose the last deletes in a crash. As when such a server starts, they
 // are removed from an interest stream and stay in a work queue.
-func (c *streamCopy) findReturned() error {
-	if c.config.Retention == api.LimitsRetention {
+func (si *streamImport) findReturned() error {
+	if si.config.Retention == api.LimitsRetention {
 		return nil
 	}
-	queue := c.config.Retention == api.WorkQueueRetention
+	queue := si.config.Retention == api.WorkQueueRetention
 	count, first := 0, "" // of many sequences
-	err := c.eachFinished(func(seq uint64) error {
+	err := si.eachFinished(func(seq uint64) error {
 		if count++; count <= 10 {
 			first += fmt.Sprint(" ", seq)
 		}
 		if queue {
 			return nil
 		}
-		if _, err := c.store.Remove(seq, false); err != nil || count%1000 > 0 {
+		if _, err := si.store.Remove(seq, false); err != nil || count%1000 > 0 {
 			return err
 		}
-		return c.store.Commit(0)
+		return si.store.Commit(0)
 	})
 	if err != nil || count == 0 {
 		return err
@@ -101,8 +101,8 @@ func (c *streamCopy) findReturned() error {
 	note := fmt.Sprintf("%d messages that all consumers had acknowledged are left out:%s", count, first)
 	if queue {
 		note = fmt.Sprintf("%d messages that were done are in the queue again, as nats-server has them after its crash. The same consumers do not get them; "+
-			"nats stream rmm %s removes one, they begin with%s", count, c.from.Name, first)
+			"nats stream rmm %s removes one, they begin with%s", count, si.from.Name, first)
 	}
-	c.from.Notes = append(c.from.Notes, note)
-	return c.store.Commit(0)
+	si.from.Notes = append(si.from.Notes, note)
+	return si.store.Commit(0)
 }

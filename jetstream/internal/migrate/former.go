@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// FormerConsumer is a consumer of a former cluster's stream, as one of its servers had it. Its copies have a
+// NATSConsumer is a consumer of a former cluster's stream, as one of its servers had it. Its copies have a
 // log of their own: the server with the newest messages of a stream may have an older position.
-type FormerConsumer struct {
+type NATSConsumer struct {
 	// ID distinguishes it from earlier consumers of the same name.
 	ID     string          `json:"id"`
 	Name   string          `json:"name"`
@@ -35,7 +35,7 @@ func consumerID(stream natsstore.Ref, name string, created time.Time) string {
 }
 
 // Consumers returns the consumers that a stream had in the former cluster, as this server had them.
-func (s *Startup) Consumers(account, stream string) (list []FormerConsumer, err error) {
+func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err error) {
 	root, _ := s.options.originals()
 	if root == nil {
 		return nil, errNoOriginals
@@ -58,7 +58,7 @@ func (s *Startup) Consumers(account, stream string) (list []FormerConsumer, err 
 		if x.Err != nil {
 			continue // it was left out, and that was logged
 		}
-		c := FormerConsumer{ID: consumerID(from.Ref, x.Name, x.Created), Name: x.Name, Config: x.Config, Created: x.Created, Term: x.Term, Index: x.Index}
+		c := NATSConsumer{ID: consumerID(from.Ref, x.Name, x.Created), Name: x.Name, Config: x.Config, Created: x.Created, Term: x.Term, Index: x.Index}
 		if x.State != nil {
 			c.State = x.State.AppendState(nil)
 		}
@@ -71,7 +71,7 @@ var errNoOriginals = errors.New("the files of the nats-server are gone")
 
 // SetConsumers replaces the consumers of a copy that is not open by those in list, and removes the
 // deleted ones.
-func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []FormerConsumer, deleted []string) error {
+func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deleted []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
 	for _, x := range list {
 		c := natsstore.Consumer{Name: x.Name, Config: x.Config, Created: x.Created}
@@ -83,43 +83,43 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 		}
 		from.Consumers = append(from.Consumers, c)
 	}
-	c := &streamCopy{imp: &importer{Options: s.options}, from: from, config: cfg, dir: dir, mark: copyMark{Began: time.Now()}}
-	if err := c.openStore(); err != nil {
+	si := &streamImport{imp: &importer{Options: s.options}, from: from, config: cfg, dir: dir, mark: copyMark{Began: time.Now()}}
+	if err := si.openStore(); err != nil {
 		return err
 	}
-	err := c.setConsumers(deleted)
+	err := si.setConsumers(deleted)
 	if err == nil {
 		from.Notes = nil // they were logged before
-		err = c.findReturned()
+		err = si.findReturned()
 	}
 	for _, n := range from.Notes {
 		s.broker.Log().Warnf("JetStream stream '%s > %s' of nats-server: %s", account, cfg.Name, n)
 	}
 	if err == nil {
-		err = c.store.Sync()
+		err = si.store.Sync()
 	}
-	return errors.Join(err, c.store.Close())
+	return errors.Join(err, si.store.Close())
 }
 
-func (c *streamCopy) setConsumers(deleted []string) error {
+func (si *streamImport) setConsumers(deleted []string) error {
 	var failed error
-	err := layout.EachConsumer(c.imp.FS, c.dir, func(n layout.ConsumerNote) {
+	err := layout.EachConsumer(si.imp.FS, si.dir, func(n layout.ConsumerNote) {
 		if !slices.Contains(deleted, n.Name) {
 			return
 		}
 		n.Text = nil
-		failed = errors.Join(failed, n.Write(c.imp.FS, c.dir))
-		if err := c.store.RemoveConsumer(n.Name); !errors.Is(err, store.ErrConsumer) {
+		failed = errors.Join(failed, n.Write(si.imp.FS, si.dir))
+		if err := si.store.RemoveConsumer(n.Name); !errors.Is(err, store.ErrConsumer) {
 			failed = errors.Join(failed, err)
 		}
 	})
 	if err = errors.Join(err, failed); err != nil {
 		return err
 	}
-	for i := range c.from.Consumers {
-		if err := c.copyConsumer(&c.from.Consumers[i]); err != nil {
+	for i := range si.from.Consumers {
+		if err := si.copyConsumer(&si.from.Consumers[i]); err != nil {
 			return err
 		}
 	}
-	return c.store.Commit(0)
+	return si.store.Commit(0)
 }

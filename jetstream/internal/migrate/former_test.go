@@ -29,9 +29,9 @@ func TestConsumersOfOthers(t *testing.T) {
 		s := store.ConsumerState{Delivered: store.SeqPair{Consumer: n, Stream: n}, AckFloor: store.SeqPair{Consumer: n, Stream: n}}
 		return s.AppendState(nil)
 	}
-	var list []FormerConsumer
+	var list []NATSConsumer
 	for name, n := range map[string]uint64{"OLDER": 30, "KEPT": 5, "SINGLE": 40} {
-		list = append(list, FormerConsumer{Name: name, Config: []byte(`{"ack_policy":"explicit"}`), Created: time.Unix(1, 0), State: at(n)})
+		list = append(list, NATSConsumer{Name: name, Config: []byte(`{"ack_policy":"explicit"}`), Created: time.Unix(1, 0), State: at(n)})
 	}
 	s := NewStartup(nil, Options{FS: disk, Dir: "/data", Originals: fstest.MapFS{}})
 	for range 2 { // a crash may come between this and the beginning of the stream

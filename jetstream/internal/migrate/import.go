@@ -166,31 +166,31 @@ func (o *Options) originals() (root fs.FS, dir string) {
 	}
 	if path.Base(o.Dir) == "jetstream" {
 		if list, err := natsstore.List(os.DirFS(o.Dir)); err == nil && len(list) > 0 {
-			return diskFolder{o.Dir}, o.Dir
+			return diskDir{o.Dir}, o.Dir
 		}
 	}
 	dir = path.Join(o.Dir, "jetstream")
-	return diskFolder{dir}, dir
+	return diskDir{dir}, dir
 }
 
 // keys returns the keys that nats-server may have used.
 func (o *Options) keys() natsstore.Keys { return natsstore.Keys{string(o.Key), string(o.PreviousKey)} }
 
-// diskFolder is a folder on the disk whose errors have the whole path.
-type diskFolder struct{ dir string }
+// diskDir is a folder on the disk whose errors have the whole path.
+type diskDir struct{ dir string }
 
-func (d diskFolder) Open(name string) (fs.File, error) {
+func (d diskDir) Open(name string) (fs.File, error) {
 	f, err := os.DirFS(d.dir).Open(name)
 	return f, d.withFullPath(err)
 }
 
 // Stat implements fs.StatFS.
-func (d diskFolder) Stat(name string) (fs.FileInfo, error) {
+func (d diskDir) Stat(name string) (fs.FileInfo, error) {
 	i, err := fs.Stat(os.DirFS(d.dir), name)
 	return i, d.withFullPath(err)
 }
 
-func (d diskFolder) withFullPath(err error) error {
+func (d diskDir) withFullPath(err error) error {
 	if e, ok := err.(*fs.PathError); ok { //nolint:errorlint // as os.DirFS returns it
 		e.Path = path.Join(d.dir, e.Path)
 	}
@@ -246,36 +246,36 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if err := imp.checkSubjects(ref, cfg); err != nil {
 		return err
 	}
-	c := &streamCopy{imp: imp, from: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountFolder(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
+	si := &streamImport{imp: imp, from: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountDir(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
 	defer func() { r.Notes = append(r.Notes, s.Notes...) }()
-	if err := c.prepareFolder(now); err != nil {
+	if err := si.prepareDir(now); err != nil {
 		return withAdvice(err)
 	}
-	if err := imp.checkRoom(s, c.mark.Copied); err != nil {
-		return c.giveUp(err)
+	if err := imp.checkSpace(s, si.mark.Copied); err != nil {
+		return si.giveUp(err)
 	}
 	if imp.DryRun {
-		return c.countMessages(r)
+		return si.countMessages(r)
 	}
-	err = c.copyAndCompare()
-	if errors.Is(err, errDiffers) && c.resumed { // by what a power cut did to the earlier attempt
-		if err = layout.Clear(imp.FS, c.dir, importingName); err == nil {
-			c = &streamCopy{imp: imp, from: s, config: cfg, replicas: replicas, dir: c.dir}
-			err = c.prepareFolder(now)
+	err = si.copyAndCompare()
+	if errors.Is(err, errDiffers) && si.resumed { // by what a power cut did to the earlier attempt
+		if err = layout.Clear(imp.FS, si.dir, importingName); err == nil {
+			si = &streamImport{imp: imp, from: s, config: cfg, replicas: replicas, dir: si.dir}
+			err = si.prepareDir(now)
 		}
 		if err == nil {
-			err = c.copyAndCompare()
+			err = si.copyAndCompare()
 		}
 	}
 	if err != nil {
-		return c.giveUp(err)
+		return si.giveUp(err)
 	}
-	st := c.result
+	st := si.result
 	r.Messages, r.Bytes = st.Messages, st.Bytes
 	if again, err := natsstore.Fingerprint(root, ref); err != nil || again != now {
-		return c.giveUp(errors.Join(errWritten, err))
+		return si.giveUp(errors.Join(errWritten, err))
 	}
-	return c.installCopy(now)
+	return si.installCopy(now)
 }
 
 var (
@@ -310,8 +310,8 @@ func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, r
 	return cfg, replicas, nil
 }
 
-// checkRoom returns an error if the disk has no room for what is not copied yet.
-func (imp *importer) checkRoom(s *natsstore.Stream, copied int) error {
+// checkSpace returns an error if the disk has no room for what is not copied yet.
+func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
 	if imp.Free == nil {
 		return nil
 	}
@@ -327,62 +327,62 @@ func (imp *importer) checkRoom(s *natsstore.Stream, copied int) error {
 	return nil
 }
 
-// prepareFolder finds out where an earlier attempt has ended, and makes the folder.
-func (c *streamCopy) prepareFolder(original string) error {
-	c.mark = copyMark{Original: original, Began: time.Now().UTC()}
-	if c.imp.DryRun {
+// prepareDir finds out where an earlier attempt has ended, and makes the folder.
+func (si *streamImport) prepareDir(original string) error {
+	si.mark = copyMark{Original: original, Began: time.Now().UTC()}
+	if si.imp.DryRun {
 		return nil
 	}
-	m, err := metafile.Read(c.imp.FS, c.dir, importingName)
+	m, err := metafile.Read(si.imp.FS, si.dir, importingName)
 	if err == nil {
 		var mark copyMark
 		if json.Unmarshal(m.Data, &mark) == nil && mark.Original == original {
-			c.mark, c.resumed = mark, true
+			si.mark, si.resumed = mark, true
 			return nil
 		}
 	}
-	names, listErr := c.imp.FS.List(c.dir)
-	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.Hollow(c.imp.FS, c.dir, names)) {
-		return fmt.Errorf("there is something else in %s", c.dir)
+	names, listErr := si.imp.FS.List(si.dir)
+	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.Hollow(si.imp.FS, si.dir, names)) {
+		return fmt.Errorf("there is something else in %s", si.dir)
 	}
-	if err := layout.Clear(c.imp.FS, c.dir, importingName); err != nil {
+	if err := layout.Clear(si.imp.FS, si.dir, importingName); err != nil {
 		return err
 	}
-	if err := c.imp.FS.MkdirAll(c.dir); err != nil {
+	if err := si.imp.FS.MkdirAll(si.dir); err != nil {
 		return err
 	}
-	if err := metafile.Write(c.imp.FS, c.dir, importingName, []byte("{}")); err != nil {
-		return errors.Join(err, layout.Clear(c.imp.FS, c.dir, importingName))
+	if err := metafile.Write(si.imp.FS, si.dir, importingName, []byte("{}")); err != nil {
+		return errors.Join(err, layout.Clear(si.imp.FS, si.dir, importingName))
 	}
 	return nil
 }
 
 // giveUp removes the copy, unless it was only interrupted or this is a dry run.
-func (c *streamCopy) giveUp(err error) error {
-	if errors.Is(err, errStopped) || c.imp.DryRun {
+func (si *streamImport) giveUp(err error) error {
+	if errors.Is(err, errStopped) || si.imp.DryRun {
 		return err
 	}
 	if vfs.NoRoom(err) {
 		err = fmt.Errorf("the disk has no room for a copy: %w", err)
 	}
-	return errors.Join(withAdvice(err), layout.Clear(c.imp.FS, c.dir, importingName))
+	return errors.Join(withAdvice(err), layout.Clear(si.imp.FS, si.dir, importingName))
 }
 
 // installCopy makes the copy a stream.
-func (c *streamCopy) installCopy(original string) error {
-	fs, ref := c.imp.FS, c.from.Ref
-	created := c.from.Created
-	if cl := c.imp.cluster; cl != nil && cl.Streams[ref] != nil {
+func (si *streamImport) installCopy(original string) error {
+	fs, ref := si.imp.FS, si.from.Ref
+	created := si.from.Created
+	if cl := si.imp.cluster; cl != nil && cl.Streams[ref] != nil {
 		created = cl.Streams[ref].Created
 	}
 	if created.IsZero() { // it was lost with the configuration
-		created = c.mark.Began
+		created = si.mark.Began
 	}
-	target, taken, err := c.imp.findPlace(ref)
+	target, taken, err := si.imp.findPlace(ref)
 	if err == nil && taken {
 		err = errOwn
 	}
-	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: c.config}, Former: c.former}
+	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.former}
 	if folder := path.Base(target); folder != ref.Name {
 		meta.Folder = folder
 	}
@@ -391,29 +391,29 @@ func (c *streamCopy) installCopy(original string) error {
 		text, err = json.Marshal(&meta)
 	}
 	if err == nil {
-		err = errors.Join(layout.NoteRunning(fs, c.imp.Dir), metafile.Write(fs, c.dir, layout.StreamFile, text))
+		err = errors.Join(layout.NoteRunning(fs, si.imp.Dir), metafile.Write(fs, si.dir, layout.StreamFile, text))
 	}
 	if err != nil {
-		return c.giveUp(err)
+		return si.giveUp(err)
 	}
 	if err := layout.Clear(fs, target); err != nil { // a crash may have left it, with nothing in it
-		return c.giveUp(err)
+		return si.giveUp(err)
 	}
-	if err := fs.Rename(c.dir, target); err != nil {
-		return c.giveUp(err)
+	if err := fs.Rename(si.dir, target); err != nil {
+		return si.giveUp(err)
 	}
-	c.imp.present[ref.Account] = append(c.imp.present[ref.Account], c.config)
+	si.imp.present[ref.Account] = append(si.imp.present[ref.Account], si.config)
 	if err := fs.SyncDir(path.Dir(target)); err != nil {
 		return err
 	}
-	return c.imp.saveRecord(ref, original)
+	return si.imp.saveRecord(ref, original)
 }
 
 // countMessages reads the messages without copying them.
-func (c *streamCopy) countMessages(r *Result) error {
-	t, err := c.from.Count(func(done, total int) error {
-		c.imp.showProgress(c.from, 100*done/total)
-		if c.imp.stopped() {
+func (si *streamImport) countMessages(r *Result) error {
+	t, err := si.from.Count(func(done, total int) error {
+		si.imp.showProgress(si.from, 100*done/total)
+		if si.imp.stopped() {
 			return errStopped
 		}
 		return nil

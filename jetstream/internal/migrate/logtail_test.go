@@ -116,12 +116,12 @@ func takeOver(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
 			fmt.Fprintf(&text, "%d:%s ", seq, rec.Payload)
 		}
 	}
-	fmt.Fprint(&text, "last ", meta.Former.Last)
-	if meta.Former.Missing > 0 {
-		fmt.Fprint(&text, " missing ", meta.Former.Missing)
+	fmt.Fprint(&text, "last ", meta.Migrated.Last)
+	if meta.Migrated.Missing > 0 {
+		fmt.Fprint(&text, " missing ", meta.Migrated.Missing)
 	}
-	for _, src := range meta.Config.Sources {
-		cursor, err := s.Consumer(source.CursorName(&api.StreamSource{Name: src.Name}))
+	for _, cfg := range meta.Config.Sources {
+		cursor, err := s.Consumer(source.CursorName(&api.StreamSource{Name: cfg.Name}))
 		must(t, err)
 		fmt.Fprint(&text, " copied ", cursor.State().Delivered.Stream)
 	}

@@ -25,11 +25,11 @@ type importRecord struct {
 	Original string    `json:"original"` // its fingerprint
 }
 
-// accountFolder returns the folder of an account's streams, as the server finds it.
-func (imp *importer) accountFolder(name string) string {
+// accountDir returns the folder of an account's streams, as the server finds it.
+func (imp *importer) accountDir(name string) string {
 	dir := path.Join(imp.Dir, "jetstream")
 	names, _ := imp.FS.List(dir) // there may be none yet
-	return path.Join(dir, layout.AccountFolder(names, name))
+	return path.Join(dir, layout.AccountDir(names, name))
 }
 
 // findRecord returns the import record of a stream, if any, and its file name. Streams whose names
@@ -55,8 +55,8 @@ func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name stri
 	return nil, name, fmt.Errorf("the notes about %s are those of another stream", full)
 }
 
-// IsTaken reports whether midge has taken over a stream of the nats-server whose folder is dir.
-func IsTaken(disk vfs.FS, dir string, ref natsstore.Ref) bool {
+// IsMigrated reports whether midge has taken over a stream of the nats-server whose folder is dir.
+func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
 	rec, _, err := (&importer{Options: Options{FS: disk, Dir: dir}}).findRecord(ref)
 	return err == nil && rec != nil
 }
@@ -97,10 +97,10 @@ func (imp *importer) describeChange(stream string, taken time.Time) string {
 // findPlace finds the folder of a stream, or one that is free for it. taken reports
 // whether the stream is there.
 func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err error) {
-	parent := imp.accountFolder(ref.Account)
+	parent := imp.accountDir(ref.Account)
 	for i := range layout.MaxCandidates {
 		name := layout.Candidate(ref.Name, i)
-		if slices.ContainsFunc(layout.ReferenceDirs, func(other string) bool { return strings.EqualFold(name, other) }) {
+		if slices.ContainsFunc(layout.NATSDirs, func(other string) bool { return strings.EqualFold(name, other) }) {
 			continue
 		}
 		dir := path.Join(parent, name)
@@ -159,14 +159,14 @@ func (imp *importer) configs(account string) ([]*api.StreamConfig, error) {
 	if list, ok := imp.present[account]; ok {
 		return list, nil
 	}
-	dir := imp.accountFolder(account)
+	dir := imp.accountDir(account)
 	names, err := imp.FS.List(dir)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return nil, err
 	}
 	var list []*api.StreamConfig
 	for _, name := range names {
-		if strings.HasPrefix(name, ".") || layout.IsAside(name) {
+		if strings.HasPrefix(name, ".") || layout.IsQuarantined(name) {
 			continue
 		}
 		var other layout.StreamMeta

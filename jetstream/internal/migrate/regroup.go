@@ -26,12 +26,12 @@ type RegroupOptions struct {
 	Log    Logger
 	// State returns what is known of the list of streams, and Streams has it.
 	State   func() *cluster.State
-	Streams *meta.Directory
-	Peers   *rpc.Endpoint
+	Streams *meta.Assignments
+	RPC     *rpc.Endpoint
 	// Begin begins a stream from a copy on this server.
 	Begin func(b *Beginning) error
 	// Consumers returns the consumers of a stream as this server had them in its former cluster.
-	Consumers func(account, stream string) ([]FormerConsumer, error)
+	Consumers func(account, stream string) ([]NATSConsumer, error)
 	// Attend brings this server's copy of a stream in line with the list.
 	Attend func(k meta.Key)
 	// Ready reports whether HoldBack was asked about all streams on the disk.
@@ -52,7 +52,7 @@ type Logger interface {
 // goroutine.
 type Regrouper struct {
 	opt  RegroupOptions
-	list *FormerList // nil if the server has none
+	list *NATSMeta // nil if the server has none
 
 	mu         sync.Mutex // guards the fields below
 	waiting    map[meta.Key]*MigratedReplica
@@ -74,7 +74,7 @@ type awaited struct{ id, why string }
 func NewRegrouper(opt RegroupOptions) *Regrouper {
 	p := &Regrouper{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), keptLogged: make(map[string]bool)}
 	var err error
-	if p.list, err = ReadFormerList(opt.FS, opt.Dir); err != nil {
+	if p.list, err = ReadNATSMeta(opt.FS, opt.Dir); err != nil {
 		opt.Log.Errorf("JetStream: the list of streams of the former cluster cannot be read: %v", err)
 		p.list = nil
 	}
@@ -84,12 +84,12 @@ func NewRegrouper(opt RegroupOptions) *Regrouper {
 // HoldBack reports whether a stream on disk must not be served, because it is a copy that waits for
 // others or was set aside, and if so keeps track of it.
 func (p *Regrouper) HoldBack(account, dir string, m *layout.PlacedMeta) bool {
-	if m.Former == nil {
+	if m.Migrated == nil {
 		return false
 	}
-	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.Identity(account, m.Name, m.Created), Former: *m.Former, Dir: dir}
-	aside := layout.IsAside(dir)
-	if l := p.opt.Streams.Live(account, m.Name); !aside && l != nil && l.ID == c.ID && l.Holder == p.opt.Server {
+	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.Identity(account, m.Name, m.Created), Migrated: *m.Migrated, Dir: dir}
+	aside := layout.IsQuarantined(dir)
+	if a := p.opt.Streams.Live(account, m.Name); !aside && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
 		return false // it was chosen
 	}
 	p.mu.Lock()
@@ -116,20 +116,20 @@ func (p *Regrouper) CountWaiting() int {
 	if p.list != nil && !p.opt.Ready() {
 		return 1
 	}
-	return len(p.unlistedCopies())
+	return len(p.unassignedReplicas())
 }
 
-// waitingCopies returns the copies that wait.
-func (p *Regrouper) waitingCopies() []*MigratedReplica {
+// waitingReplicas returns the copies that wait.
+func (p *Regrouper) waitingReplicas() []*MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Values(p.waiting))
 }
 
-// unlistedCopies returns the waiting copies whose streams are not in the list.
-func (p *Regrouper) unlistedCopies() (list []MigratedReplica) {
-	for _, c := range p.waitingCopies() {
-		if l := p.opt.Streams.Live(c.Account, c.Stream); l == nil {
+// unassignedReplicas returns the waiting copies whose streams are not in the list.
+func (p *Regrouper) unassignedReplicas() (list []MigratedReplica) {
+	for _, c := range p.waitingReplicas() {
+		if a := p.opt.Streams.Live(c.Account, c.Stream); a == nil {
 			list = append(list, *c)
 		}
 	}
@@ -164,15 +164,15 @@ func (p *Regrouper) HasWaiting(k meta.Key) bool {
 	return p.waiting[k] != nil
 }
 
-// SetAside moves a stream's waiting copy, if any, out of the way because another copy was chosen.
-func (p *Regrouper) SetAside(k meta.Key) error {
+// Quarantine moves a stream's waiting copy, if any, out of the way because another copy was chosen.
+func (p *Regrouper) Quarantine(k meta.Key) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.waiting[k]
 	if c == nil {
 		return nil
 	}
-	dir, err := layout.SetAside(p.opt.FS, c.Dir)
+	dir, err := layout.Quarantine(p.opt.FS, c.Dir)
 	if err != nil {
 		return err
 	}
@@ -193,8 +193,8 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 		if !st.Usable || st.Leader == "" {
 			return
 		}
-		for _, c := range p.waitingCopies() {
-			p.followList(c)
+		for _, c := range p.waitingReplicas() {
+			p.reconcile(c)
 		}
 		p.removeReplaced()
 		if st.Leads {
@@ -206,21 +206,21 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 	})
 }
 
-// followList acts on what the list says about a waiting copy.
-func (p *Regrouper) followList(c *MigratedReplica) {
-	l := p.opt.Streams.Get(c.Account, c.Stream)
+// reconcile acts on what the list says about a waiting copy.
+func (p *Regrouper) reconcile(c *MigratedReplica) {
+	a := p.opt.Streams.Get(c.Account, c.Stream)
 	var err error
 	switch {
-	case l == nil || l.Settings == nil && l.ID != c.ID:
+	case a == nil || a.StreamConfig == nil && a.ID != c.ID:
 		return // not chosen yet
-	case l.Settings == nil:
+	case a.StreamConfig == nil:
 		p.RemoveWaiting(c)
-		err = p.removeCopy(c)
-	case l.ID != c.ID || l.Group == "":
+		err = p.removeReplica(c)
+	case a.ID != c.ID || a.Group == "":
 		p.logKept(c, "another server has a stream of its name")
-	case l.Holder == p.opt.Server && l.Former != nil && c.Compare(l.Former) == 0:
-		err = p.opt.Begin(&Beginning{Copy: c, Servers: l.Members}) // a crash interrupted the first attempt
-	case slices.Contains(l.Members, p.opt.Server):
+	case a.BootstrapServer == p.opt.Server && a.Migrated != nil && c.Compare(a.Migrated) == 0:
+		err = p.opt.Begin(&Beginning{Copy: c, Servers: a.Members}) // a crash interrupted the first attempt
+	case slices.Contains(a.Members, p.opt.Server):
 		p.opt.Attend(c.key())
 		p.mu.Lock()
 		if p.waiting[c.key()] == c { // this server has got its new copy beside it
@@ -251,21 +251,21 @@ func (p *Regrouper) removeReplaced() {
 	list := slices.Clone(p.aside)
 	p.mu.Unlock()
 	for _, c := range list {
-		l := p.opt.Streams.Get(c.Account, c.Stream)
+		a := p.opt.Streams.Get(c.Account, c.Stream)
 		switch {
-		case l == nil || l.ID != c.ID:
+		case a == nil || a.ID != c.ID:
 			continue
-		case l.Settings == nil: // the stream was deleted
-		case l.Former != nil && l.Former.Missing > 0:
+		case a.StreamConfig == nil: // the stream was deleted
+		case a.Migrated != nil && a.Migrated.Missing > 0:
 			p.logKept(c, "it may have messages that the copy which the stream began with had lost")
 			continue
-		case l.Former == nil || c.Compare(l.Former) > 0 || c.Last > l.Former.Last:
+		case a.Migrated == nil || c.Compare(a.Migrated) > 0 || c.Last > a.Migrated.Last:
 			p.logKept(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was put together", c.Last))
 			continue
 		case !p.opt.Has(c.key(), c.Last):
 			continue
 		}
-		if err := p.removeCopy(c); err != nil {
+		if err := p.removeReplica(c); err != nil {
 			p.opt.Log.Warnf("JetStream: remove %s, which this server has anew: %v", c.Dir, err)
 		}
 		p.mu.Lock()
@@ -274,8 +274,8 @@ func (p *Regrouper) removeReplaced() {
 	}
 }
 
-// removeCopy removes midge's copy. The files of the nats-server stay.
-func (p *Regrouper) removeCopy(c *MigratedReplica) error {
+// removeReplica removes midge's copy. The files of the nats-server stay.
+func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 	err := metafile.Rename(p.opt.FS, c.Dir, layout.StreamFile, layout.DeletedFile)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
@@ -298,16 +298,16 @@ type regroupRequest struct {
 // RegroupMethod names this package's calls between servers.
 const RegroupMethod = "regroup"
 
-// Answer handles another server's call. An empty question is answered with this server's offer.
-func (p *Regrouper) Answer(c *rpc.Request) (any, *api.Error) {
+// Serve handles another server's call. An empty question is answered with this server's offer.
+func (p *Regrouper) Serve(c *rpc.Request) (any, *api.Error) {
 	var q regroupRequest
 	if err := c.Read(&q); err != nil {
 		return nil, err
 	}
-	return p.answerQuestion(&q), nil
+	return p.serveRequest(&q), nil
 }
 
-func (p *Regrouper) answerQuestion(q *regroupRequest) any {
+func (p *Regrouper) serveRequest(q *regroupRequest) any {
 	switch {
 	case q.Listed != nil:
 		return slices.DeleteFunc(q.Listed, func(id string) bool {
@@ -324,27 +324,27 @@ func (p *Regrouper) answerQuestion(q *regroupRequest) any {
 		}
 		return replicaConsumers{Known: err == nil, List: list}
 	case q.Begin != nil:
-		if q.Begin.Copy = p.findCopy(q.Begin.Copy); q.Begin.Copy != nil {
+		if q.Begin.Copy = p.findReplica(q.Begin.Copy); q.Begin.Copy != nil {
 			if err := p.opt.Begin(q.Begin); err != nil {
 				p.opt.Log.Warnf("JetStream stream '%s > %s' does not begin yet: %v", q.Begin.Copy.Account, q.Begin.Copy.Stream, err)
 			}
 		}
 		return nil
 	case q.Gone != nil:
-		if c := p.findCopy(q.Gone); c != nil {
-			p.keepDeletedCopy(c)
+		if c := p.findReplica(q.Gone); c != nil {
+			p.keepDeletedReplica(c)
 		}
 		return nil
 	}
-	o := offer{Server: p.opt.Server, Copies: p.unlistedCopies(), Part: !p.opt.Ready()}
+	o := offer{Server: p.opt.Server, Copies: p.unassignedReplicas(), Part: !p.opt.Ready()}
 	if p.list != nil {
 		o.Term, o.Index, o.Servers = p.list.Term, p.list.Index, p.list.Servers
 	}
 	return o
 }
 
-// findCopy returns the copy that another server means, nil if it does not wait any more.
-func (p *Regrouper) findCopy(x *MigratedReplica) *MigratedReplica {
+// findReplica returns the copy that another server means, nil if it does not wait any more.
+func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c := p.waiting[x.key()]; c != nil && c.ID == x.ID {
@@ -353,9 +353,9 @@ func (p *Regrouper) findCopy(x *MigratedReplica) *MigratedReplica {
 	return nil
 }
 
-// keepDeletedCopy keeps a copy whose stream the former cluster had deleted.
-func (p *Regrouper) keepDeletedCopy(c *MigratedReplica) {
-	dir, err := layout.SetAside(p.opt.FS, c.Dir)
+// keepDeletedReplica keeps a copy whose stream the former cluster had deleted.
+func (p *Regrouper) keepDeletedReplica(c *MigratedReplica) {
+	dir, err := layout.Quarantine(p.opt.FS, c.Dir)
 	if err != nil {
 		p.opt.Log.Warnf("JetStream stream '%s > %s': %v", c.Account, c.Stream, err)
 		return

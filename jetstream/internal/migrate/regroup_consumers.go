@@ -12,14 +12,14 @@ type Beginning struct {
 	Servers []string `json:"servers"`
 	// Consumers are all consumers of the stream, and Deleted the names of those that the former cluster
 	// had deleted. Both are empty if the chosen copy's consumers are already the newest.
-	Consumers []FormerConsumer `json:"consumers,omitempty"`
-	Deleted   []string         `json:"deleted,omitempty"`
+	Consumers []NATSConsumer `json:"consumers,omitempty"`
+	Deleted   []string       `json:"deleted,omitempty"`
 }
 
 // replicaConsumers are a stream's consumers as one server had them.
 type replicaConsumers struct {
-	Known bool             `json:"known"` // the files of the nats-server are still there
-	List  []FormerConsumer `json:"list,omitempty"`
+	Known bool           `json:"known"` // the files of the nats-server are still there
+	List  []NATSConsumer `json:"list,omitempty"`
 }
 
 // planBeginning works out how a stream begins. newest is the server with the newest list of the
@@ -30,7 +30,7 @@ func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) 
 		return b, nil
 	}
 	var own replicaConsumers
-	var others []FormerConsumer
+	var others []NATSConsumer
 	var ids []string
 	for _, server := range c.servers {
 		var x replicaConsumers
@@ -49,7 +49,7 @@ func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) 
 	if !own.Known || len(ids) == 0 {
 		return b, nil
 	}
-	listed, err := p.findListed(newest, ids)
+	listed, err := p.findAssigned(newest, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) 
 
 // compareConsumers returns the newest version of each consumer, and the names of those that were
 // deleted. same reports whether own needs no change; in a tie own wins.
-func compareConsumers(own, others []FormerConsumer, listed map[string]bool) (newest []FormerConsumer, deleted []string, same bool) {
+func compareConsumers(own, others []NATSConsumer, listed map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
 	for _, x := range own {
 		if listed[x.ID] {
 			newest = append(newest, x)
@@ -75,7 +75,7 @@ func compareConsumers(own, others []FormerConsumer, listed map[string]bool) (new
 		if !listed[x.ID] {
 			continue
 		}
-		i := slices.IndexFunc(newest, func(o FormerConsumer) bool { return o.ID == x.ID })
+		i := slices.IndexFunc(newest, func(o NATSConsumer) bool { return o.ID == x.ID })
 		if i < 0 {
 			newest, same = append(newest, x), false
 		} else if b := &newest[i]; cmp.Or(cmp.Compare(x.Term, b.Term), cmp.Compare(x.Index, b.Index)) > 0 {

@@ -33,8 +33,8 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 		p.since = time.Now()
 	}
 	offers, whole := p.askServers(st)
-	newest, missing := newestList(offers)
-	streams, now := chooseCopies(offers), make(map[meta.Key]awaited)
+	newest, missing := newestMeta(offers)
+	streams, now := chooseReplicas(offers), make(map[meta.Key]awaited)
 	var ids []string
 	for id, c := range streams {
 		ids = append(ids, id)
@@ -51,18 +51,18 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	if missing > 0 {
 		return
 	}
-	listed, err := p.findListed(newest, ids)
+	listed, err := p.findAssigned(newest, ids)
 	if err != nil {
 		p.opt.Log.Debugf("JetStream: %v", err)
 		return
 	}
 	p.beginStreams(streams, listed, newest)
-	p.setAsideDeleted(offers, listed)
+	p.quarantineDeleted(offers, listed)
 }
 
 // anyWaits reports whether any server has copies that wait.
 func anyWaits(st *cluster.State) bool {
-	return slices.ContainsFunc(st.Present, func(m cluster.Member) bool { return m.Place.Waiting > 0 })
+	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.Waiting > 0 })
 }
 
 // noteAwaited records the streams that are waited for, nil if this server does not know them.
@@ -93,11 +93,11 @@ func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 // askServers asks all servers what they have from their former cluster, and reports whether all have answered.
 func (p *Regrouper) askServers(st *cluster.State) (list []offer, whole bool) {
 	var mu sync.Mutex
-	own := p.answerQuestion(&regroupRequest{}).(offer)
+	own := p.serveRequest(&regroupRequest{}).(offer)
 	list, whole = []offer{own}, !own.Part
-	p.opt.Peers.AskAll(st.Others(p.opt.Server), func(server string) error {
+	p.opt.RPC.CallAll(st.Others(p.opt.Server), func(server string) error {
 		var o offer
-		err := p.opt.Peers.Ask(server, RegroupMethod, &regroupRequest{}, &o, nil)
+		err := p.opt.RPC.Call(server, RegroupMethod, &regroupRequest{}, &o, nil)
 		mu.Lock()
 		defer mu.Unlock()
 		if whole = whole && err == nil && !o.Part; err == nil {
@@ -108,9 +108,9 @@ func (p *Regrouper) askServers(st *cluster.State) (list []offer, whole bool) {
 	return list, whole
 }
 
-// findListed returns which of these streams and consumers are in a server's former list. If server
+// findAssigned returns which of these streams and consumers are in a server's former list. If server
 // is "", because none has a list, all count as listed.
-func (p *Regrouper) findListed(server string, ids []string) (map[string]bool, error) {
+func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &regroupRequest{Listed: slices.Clone(ids)}
 		ids = nil
@@ -143,9 +143,9 @@ func (p *Regrouper) beginStreams(streams map[string]*choice, listed map[string]b
 	}
 }
 
-// setAsideDeleted orders servers to set aside their copies of streams that the former cluster had
+// quarantineDeleted orders servers to set aside their copies of streams that the former cluster had
 // deleted.
-func (p *Regrouper) setAsideDeleted(offers []offer, listed map[string]bool) {
+func (p *Regrouper) quarantineDeleted(offers []offer, listed map[string]bool) {
 	for _, o := range offers {
 		for i := range o.Copies {
 			if !listed[o.Copies[i].ID] {
@@ -158,10 +158,10 @@ func (p *Regrouper) setAsideDeleted(offers []offer, listed map[string]bool) {
 // sendOrder sends an order to a server, which may be this one, and expects no answer.
 func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 	if server == p.opt.Server {
-		p.answerQuestion(q)
+		p.serveRequest(q)
 		return
 	}
-	if err := p.opt.Peers.Request(server, RegroupMethod, q); err != nil {
+	if err := p.opt.RPC.Request(server, RegroupMethod, q); err != nil {
 		p.opt.Log.Debugf("JetStream: ask %q about copies of a nats-server: %v", server, err)
 	}
 }
@@ -169,9 +169,9 @@ func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 // askServer asks a server, which may be this one, and decodes the answer.
 func (p *Regrouper) askServer(server string, q *regroupRequest, into any) error {
 	if server != p.opt.Server {
-		return p.opt.Peers.Ask(server, RegroupMethod, q, into, nil)
+		return p.opt.RPC.Call(server, RegroupMethod, q, into, nil)
 	}
-	text, err := json.Marshal(p.answerQuestion(q))
+	text, err := json.Marshal(p.serveRequest(q))
 	if err != nil {
 		return err
 	}

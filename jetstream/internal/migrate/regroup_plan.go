@@ -14,7 +14,7 @@ type MigratedReplica struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"` // as the list of streams has it
-	layout.Former
+	layout.Migrated
 	Dir string `json:"-"`
 }
 
@@ -35,14 +35,14 @@ type offer struct {
 	Servers int    `json:"servers,omitempty"`
 }
 
-// compareLists returns a number above 0 if the server's list is newer than another one's.
-func (o *offer) compareLists(x *offer) int {
+// compareMeta returns a number above 0 if the server's list is newer than another one's.
+func (o *offer) compareMeta(x *offer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestList returns the server with the newest list, and how many more lists are needed to be sure
+// newestMeta returns the server with the newest list, and how many more lists are needed to be sure
 // that there is no newer one. If no server has a list, none is needed.
-func newestList(offers []offer) (server string, missing int) {
+func newestMeta(offers []offer) (server string, missing int) {
 	var best offer
 	lists := 0
 	for _, o := range offers {
@@ -50,7 +50,7 @@ func newestList(offers []offer) (server string, missing int) {
 			continue
 		}
 		lists++
-		if o.compareLists(&best) > 0 {
+		if o.compareMeta(&best) > 0 {
 			best = o
 		}
 	}
@@ -70,8 +70,8 @@ type choice struct {
 	missing int      // how many more copies are needed to choose
 }
 
-// chooseCopies finds the most complete copy of each stream.
-func chooseCopies(offers []offer) map[string]*choice {
+// chooseReplicas finds the most complete copy of each stream.
+func chooseReplicas(offers []offer) map[string]*choice {
 	type held struct {
 		MigratedReplica
 		*offer
@@ -85,7 +85,7 @@ func chooseCopies(offers []offer) map[string]*choice {
 	all := make(map[string]*choice)
 	for id, list := range copies {
 		slices.SortFunc(list, func(a, b held) int {
-			return cmp.Or(b.Compare(&a.Former), b.compareLists(a.offer), cmp.Compare(a.Server, b.Server)) // the server with the newer list may have a newer configuration
+			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.offer), cmp.Compare(a.Server, b.Server)) // the server with the newer list may have a newer configuration
 		})
 		if list[0].Missing > 0 { // the newest log does not help then
 			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countKept(), a.countKept()) })

@@ -12,9 +12,9 @@ import (
 // may have what was never agreed on.
 func TestNewestLogIsChosen(t *testing.T) {
 	copyOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
-		return MigratedReplica{Account: "A", Stream: id, ID: id, Former: layout.Former{Replicas: replicas, Term: term, Index: index, Last: last}}
+		return MigratedReplica{Account: "A", Stream: id, ID: id, Migrated: layout.Migrated{Replicas: replicas, Term: term, Index: index, Last: last}}
 	}
-	got := chooseCopies([]offer{
+	got := chooseReplicas([]offer{
 		{Server: "N1", Copies: []MigratedReplica{copyOf("ORDERS", 3, 4, 90, 120), copyOf("ALONE", 3, 1, 5, 5)}},
 		{Server: "N2", Copies: []MigratedReplica{copyOf("ORDERS", 3, 5, 80, 100), copyOf("SINGLE", 1, 0, 0, 7)}},
 	})
@@ -32,24 +32,24 @@ func TestNewestLogIsChosen(t *testing.T) {
 // The list of more than half of the former servers is asked for before one is believed.
 func TestNewestListIsBelieved(t *testing.T) {
 	lists := []offer{{Server: "N1", Term: 2, Index: 50, Servers: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, Servers: 5}}
-	if server, missing := newestList(lists); server != "N3" || missing != 1 {
+	if server, missing := newestMeta(lists); server != "N3" || missing != 1 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestList(append(lists, offer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
+	if server, missing := newestMeta(append(lists, offer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestList([]offer{{Server: "N1"}}); server != "" || missing != 0 {
+	if server, missing := newestMeta([]offer{{Server: "N1"}}); server != "" || missing != 0 {
 		t.Errorf("without any list: that of %q, %d are missing", server, missing)
 	}
 }
 
 // Of each consumer the newest position counts, whoever has it, and one that was deleted does not come back.
 func TestNewestConsumersCount(t *testing.T) {
-	of := func(id, name string, term, index uint64) FormerConsumer {
-		return FormerConsumer{ID: id, Name: name, Term: term, Index: index}
+	of := func(id, name string, term, index uint64) NATSConsumer {
+		return NATSConsumer{ID: id, Name: name, Term: term, Index: index}
 	}
-	own := []FormerConsumer{of("1", "OLDER", 1, 90), of("2", "NEWER", 2, 20), of("3", "GONE", 1, 5), of("4", "AGAIN", 1, 5)}
-	others := []FormerConsumer{of("1", "OLDER", 1, 91), of("2", "NEWER", 1, 90), of("3", "GONE", 1, 5), of("5", "AGAIN", 1, 1), of("6", "SINGLE", 0, 0), of("1", "OLDER", 2, 3)}
+	own := []NATSConsumer{of("1", "OLDER", 1, 90), of("2", "NEWER", 2, 20), of("3", "GONE", 1, 5), of("4", "AGAIN", 1, 5)}
+	others := []NATSConsumer{of("1", "OLDER", 1, 91), of("2", "NEWER", 1, 90), of("3", "GONE", 1, 5), of("5", "AGAIN", 1, 1), of("6", "SINGLE", 0, 0), of("1", "OLDER", 2, 3)}
 	newest, deleted, same := compareConsumers(own, others, map[string]bool{"1": true, "2": true, "5": true, "6": true})
 	if same || !slices.Equal(deleted, []string{"GONE", "AGAIN"}) {
 		t.Errorf("deleted were %q", deleted)
@@ -69,14 +69,14 @@ func TestNewestConsumersCount(t *testing.T) {
 // A copy whose files have lost messages gives way to one with more, but not to one that is far behind.
 func TestDamagedCopyGivesWay(t *testing.T) {
 	on := func(server string, index, last, missing uint64) offer {
-		return offer{Server: server, Copies: []MigratedReplica{{ID: "S", Former: layout.Former{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
+		return offer{Server: server, Copies: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
 	}
 	for want, offers := range map[string][]offer{
 		"as new":  {on("damaged", 90, 90, 1), on("as new", 90, 90, 0)},
 		"older":   {on("damaged", 90, 90, 30), on("older", 88, 88, 0), on("far behind", 5, 5, 0)},
 		"damaged": {on("damaged", 90, 90, 30), on("far behind", 5, 5, 0)},
 	} {
-		if got := chooseCopies(offers)["S"].holder; got != want {
+		if got := chooseReplicas(offers)["S"].holder; got != want {
 			t.Errorf("the copy %q is chosen, want %q", got, want)
 		}
 	}

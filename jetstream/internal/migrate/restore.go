@@ -93,7 +93,7 @@ func (r *restore) noteConsumer(c *backup.Consumer) error {
 			return fmt.Errorf("consumer %.255q: %w", meta.Name, err)
 		}
 		if meta.Start == 0 { // of nats-server
-			return r.addForeignConsumer(meta, c.State)
+			return r.addNATSConsumer(meta, c.State)
 		}
 		return r.stream.RestoreConsumer(meta, *c.State)
 	})
@@ -115,12 +115,12 @@ func (r *restore) finishRestore(last uint64) error {
 			return err
 		}
 	}
-	for _, src := range r.config.Sources {
-		cursor, err := s.Messages.Consumer(source.CursorName(src))
+	for _, cfg := range r.config.Sources {
+		cursor, err := s.Messages.Consumer(source.CursorName(cfg))
 		if err != nil {
 			return err
 		}
-		state := r.sources.state(src)
+		state := r.sources.state(cfg)
 		s.Propose(cursor, consumer.Change{Kind: consumer.Reset, State: &state})
 	}
 	return s.CommitRestored()
@@ -181,8 +181,8 @@ func (r *restore) addMessage(m *store.Record) error {
 	return r.stream.StoreRestored(rec)
 }
 
-// addForeignConsumer adds a consumer of nats-server's.
-func (r *restore) addForeignConsumer(meta *layout.ConsumerMeta, state *store.ConsumerState) error {
+// addNATSConsumer adds a consumer of nats-server's.
+func (r *restore) addNATSConsumer(meta *layout.ConsumerMeta, state *store.ConsumerState) error {
 	if meta.Created.Year() < 2 {
 		meta.Created = r.stream.Created
 	}

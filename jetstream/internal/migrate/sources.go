@@ -70,11 +70,11 @@ func (p *sourcePositions) noteMessage(m *store.Record) {
 // state returns where the copying of a source continues. If two servers both have a stream of that
 // name, their positions cannot be told apart and the lower one is used: a duplicate is better than
 // a gap.
-func (p sourcePositions) state(src *api.StreamSource) store.ConsumerState {
-	filters, dests := cmp.Or(src.FilterSubject, ">"), ">"
-	if len(src.SubjectTransforms) > 0 {
+func (p sourcePositions) state(cfg *api.StreamSource) store.ConsumerState {
+	filters, dests := cmp.Or(cfg.FilterSubject, ">"), ">"
+	if len(cfg.SubjectTransforms) > 0 {
 		var from, to []string
-		for _, t := range src.SubjectTransforms {
+		for _, t := range cfg.SubjectTransforms {
 			from, to = append(from, cmp.Or(t.Source, ">")), append(to, cmp.Or(t.Destination, ">"))
 		}
 		filters, dests = strings.Join(from, "\f"), strings.Join(to, "\f")
@@ -84,7 +84,7 @@ func (p sourcePositions) state(src *api.StreamSource) store.ConsumerState {
 		for key, at := range p {
 			name, ok := strings.CutSuffix(key, rest)
 			name, _, external := strings.Cut(name, ":")
-			if ok && name == src.Name && external == (src.External != nil && rest != "") && (lowest == 0 || at.Seq < lowest) {
+			if ok && name == cfg.Name && external == (cfg.External != nil && rest != "") && (lowest == 0 || at.Seq < lowest) {
 				lowest = at.Seq
 			}
 		}

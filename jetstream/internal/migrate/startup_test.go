@@ -59,7 +59,7 @@ func TestFolderOfAnotherUserIsReported(t *testing.T) {
 func TestErrorsNameTheWholePath(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "A", "streams"), 0o700))
-	streams, err := fs.Sub(diskFolder{dir}, "A/streams")
+	streams, err := fs.Sub(diskDir{dir}, "A/streams")
 	must(t, err)
 	want := filepath.Join(dir, "A/streams/ORDERS")
 	if _, err := streams.Open("ORDERS"); err == nil || !strings.Contains(err.Error(), want) {

@@ -20,8 +20,8 @@ import (
 const (
 	// maxCatchUps bounds how many groups of a server ask for state at the same time.
 	maxCatchUps = 2
-	// answerTicks is how long a part may take.
-	answerTicks = 20
+	// responseTicks is how long a part may take.
+	responseTicks = 20
 )
 
 // catchUp tracks a copy's fetching of the state.
@@ -64,7 +64,7 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	case g.host.countCatchUps() >= maxCatchUps:
 		c.queued = m.GetFrom()
 	default:
-		g.requestState(p, m.GetFrom())
+		g.requestSnapshot(p, m.GetFrom())
 	}
 }
 
@@ -84,7 +84,7 @@ func (h *Host) startCatchUps() {
 	for i := 0; i < len(h.awake) && room > 0; i++ {
 		g := h.awake[(i+h.ticks)%len(h.awake)] // rotate, so that an unanswered group does not always block the same others
 		if from := g.chooseSource(); from != etcdraft.None {
-			g.requestState(g.findPeer(from), from)
+			g.requestSnapshot(g.findPeer(from), from)
 			room--
 		}
 	}
@@ -94,7 +94,7 @@ func (h *Host) startCatchUps() {
 // reach no member.
 func (g *Group) chooseSource() uint64 {
 	c := &g.catchUp
-	if c.busy || !c.needed && c.queued == 0 || g.err != nil || g.doubt != nil && g.doubt.leader == 0 {
+	if c.busy || !c.needed && c.queued == 0 || g.err != nil || g.recovery != nil && g.recovery.leader == 0 {
 		return etcdraft.None
 	}
 	from := g.node.BasicStatus().Lead
@@ -112,9 +112,9 @@ func (g *Group) chooseSource() uint64 {
 	return from
 }
 
-// requestState starts a transfer of the state. Every second attempt goes to a follower: a busy
+// requestSnapshot starts a transfer of the state. Every second attempt goes to a follower: a busy
 // leader works ahead of the commit index, and may never be in a state that it can send.
-func (g *Group) requestState(p *peer, from uint64) {
+func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
 	if c.tries++; c.tries%2 == 0 {
 		p, from = g.findOtherMember(p, from)
@@ -142,21 +142,21 @@ func (g *Group) requestNextPart(p *peer) {
 	g.host.requests++
 	c.number = g.host.requests
 	c.waitedTicks = 0
-	g.host.send(p, &part{kind: partAsk, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.ask})
+	g.host.send(p, &part{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.ask})
 }
 
-// stateRequest is a copy's request for a part of the state, on the member that answers it.
-type stateRequest struct {
+// snapshotRequest is a copy's request for a part of the state, on the member that answers it.
+type snapshotRequest struct {
 	from  *peer
 	part  part
 	until int // the tick up to which a leader that is working ahead tries again
 }
 
-// sendState sends a part of the state to a copy that is catching up. Any member can do so, even one
+// sendSnapshot sends a part of the state to a copy that is catching up. Any member can do so, even one
 // that was elected and does not lead yet: it may need this very copy before it can lead. asked is the
 // index that was applied when the machine was asked for the part.
-func (g *Group) sendState(r stateRequest, asked uint64) {
-	if g.catchUp.needed || g.doubt != nil || g.applied < g.installed { // after a restart the log may have to catch up with the machine
+func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
+	if g.catchUp.needed || g.recovery != nil || g.applied < g.installed { // after a restart the log may have to catch up with the machine
 		return
 	}
 	x := &r.part
@@ -168,36 +168,36 @@ func (g *Group) sendState(r stateRequest, asked uint64) {
 	if !ok {
 		return // the log was cut meanwhile, and the copy begins again
 	}
-	data, err := g.machine.State(index, ask)
+	data, err := g.machine.Snapshot(index, ask)
 	if errors.Is(err, ErrLater) {
 		if x.at.Index, x.data = index, ask; ask == nil {
 			x.data = []byte{} // not nil: it is the first part of the state as of this index
 		}
-		g.retries = append(g.retries, func() { g.sendState(r, asked) })
+		g.retries = append(g.retries, func() { g.sendSnapshot(r, asked) })
 		return
 	}
-	if errors.Is(err, store.ErrAhead) && g.host.ticks < r.until {
+	if errors.Is(err, store.ErrUncommitted) && g.host.ticks < r.until {
 		if len(ask) == 0 {
 			x.at.Index, x.data = 0, nil // the first part, of the state as it will be then
 		}
-		g.stateRequests = append(g.stateRequests, r)
-		if g.applied != asked && len(g.ahead) == 0 {
-			g.answerStateRequests() // its work was agreed on meanwhile, and it proposes nothing until it is asked again
+		g.snapshotRequests = append(g.snapshotRequests, r)
+		if g.applied != asked && len(g.uncommitted) == 0 {
+			g.serveSnapshotRequests() // its work was agreed on meanwhile, and it proposes nothing until it is asked again
 		}
 		return
 	}
 	if err != nil || len(data) > MaxPartBytes {
 		return
 	}
-	g.stateSentAt, g.shownIndex = g.host.ticks, index
+	g.snapshotSentAt, g.shownIndex = g.host.ticks, index
 	g.host.send(r.from, &part{
-		kind: partState, group: g.name, to: x.from, from: g.id, number: x.number,
+		kind: partSnapshot, group: g.name, to: x.from, from: g.id, number: x.number,
 		at: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
 }
 
-// receiveState handles a part of the state that this copy has requested.
-func (g *Group) receiveState(x *part) {
+// receiveSnapshot handles a part of the state that this copy has requested.
+func (g *Group) receiveSnapshot(x *part) {
 	c := &g.catchUp
 	if !c.busy || x.from != c.from || x.number != c.number || x.number == c.answered {
 		return
@@ -251,13 +251,13 @@ func (g *Group) installPart(x *part, first bool) {
 	if !c.busy || x.number != c.number || g.err != nil {
 		return
 	}
-	ask, err := g.machine.Install(x.at.Index, x.data, first)
+	ask, err := g.machine.InstallSnapshot(x.at.Index, x.data, first)
 	if errors.Is(err, ErrLater) {
 		g.retries = append(g.retries, func() { g.installPart(x, first) })
 		return
 	}
 	if err != nil {
-		c.busy = errors.Is(err, store.ErrFull) // startCatchUps begins again, on a full disk after answerTicks
+		c.busy = errors.Is(err, store.ErrFull) // startCatchUps begins again, on a full disk after responseTicks
 		return
 	}
 	if ask != nil {
@@ -317,14 +317,14 @@ func (g *Group) replaceLog(s *pb.Snapshot) error {
 	return g.log.Reset(at, appendSaved(nil, &g.saved))
 }
 
-// answerStateRequests answers the requests for the state that arrived while this leader was working
+// serveSnapshotRequests answers the requests for the state that arrived while this leader was working
 // ahead.
-func (g *Group) answerStateRequests() {
-	list := g.stateRequests
-	g.stateRequests = nil
+func (g *Group) serveSnapshotRequests() {
+	list := g.snapshotRequests
+	g.snapshotRequests = nil
 	for _, r := range list {
 		if g.err == nil {
-			g.sendState(r, g.applied)
+			g.sendSnapshot(r, g.applied)
 		}
 	}
 }
@@ -333,7 +333,7 @@ func (g *Group) answerStateRequests() {
 func (g *Group) tickCatchUp() {
 	c := &g.catchUp
 	if c.busy && len(g.retries) == 0 {
-		if c.waitedTicks++; c.waitedTicks > answerTicks {
+		if c.waitedTicks++; c.waitedTicks > responseTicks {
 			c.busy = false
 		}
 	}
@@ -344,14 +344,14 @@ func (g *Group) tickCatchUp() {
 func (g *Group) tickIncomplete() {
 	if g.catchUp.silentTicks++; g.catchUp.silentTicks > electionTicks {
 		g.catchUp.silentTicks = 0
-		g.callLibrary(g.node.ForgetLeader)
+		g.callRaft(g.node.ForgetLeader)
 	}
 }
 
-// remindSilentCopies makes the leader's library repeat its snapshot message to copies that are
+// remindSilentReplicas makes the leader's library repeat its snapshot message to copies that are
 // behind and have not asked for the state.
-func (g *Group) remindSilentCopies() {
-	if g.host.ticks-g.stateSentAt < 2*answerTicks {
+func (g *Group) remindSilentReplicas() {
+	if g.host.ticks-g.snapshotSentAt < 2*responseTicks {
 		return
 	}
 	var quiet []uint64
@@ -361,7 +361,7 @@ func (g *Group) remindSilentCopies() {
 		}
 	})
 	for _, id := range quiet {
-		g.callLibrary(func() error {
+		g.callRaft(func() error {
 			g.node.ReportSnapshot(id, etcdraft.SnapshotFailure)
 			return nil
 		})

@@ -89,10 +89,10 @@ func (g *Group) changeNextMember() {
 	case len(promote)+len(remove) > 0:
 		g.proposeVoters(promote, remove)
 	case !slices.Contains(wanted, g.id): // the next leader removes this member
-		if r, ok := g.machine.(Resigner); ok {
-			r.Resign()
+		if r, ok := g.machine.(Transferrer); ok {
+			r.PrepareTransfer()
 		} else {
-			_ = g.HandOver("")
+			_ = g.TransferLeadership("")
 		}
 	}
 }
@@ -100,7 +100,7 @@ func (g *Group) changeNextMember() {
 // leaveJointMembers ends a change of members that is half done. The library does that by itself when it
 // applies an entry, but not during a hand-over; if that fails, an idle group applies nothing more.
 func (g *Group) leaveJointMembers() {
-	if g.members.isJoint() && g.applied == g.last && g.handOverTicks == 0 {
+	if g.members.isJoint() && g.applied == g.last && g.transferTicks == 0 {
 		g.proposeChange(&pb.ConfChangeV2{})
 	}
 }
@@ -130,7 +130,7 @@ func (g *Group) matchOf(id uint64) (index uint64) {
 // hasLearned reports whether a learner has nearly caught up and is receiving new entries as they come.
 func (g *Group) hasLearned(id uint64) (ok bool) {
 	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
-		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxAhead/4 >= g.last
+		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommitted/4 >= g.last
 	})
 	return ok
 }
@@ -178,7 +178,7 @@ func (g *Group) proposeVoters(promote, remove []uint64) {
 }
 
 func (g *Group) proposeChange(c *pb.ConfChangeV2) {
-	g.callLibrary(func() error { return g.node.ProposeConfChange(c) })
+	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
 	g.changeIndex = g.last // or an empty entry, if the library has refused it
 }
@@ -200,7 +200,7 @@ func (g *Group) applyChange(e *pb.Entry) error {
 	if added.rescued > 0 {
 		now = g.applyRescue(added.rescued)
 	} else {
-		g.callLibrary(func() error {
+		g.callRaft(func() error {
 			now = g.node.ApplyConfChange(&c)
 			return nil
 		})
@@ -237,10 +237,10 @@ func (g *Group) membersAt(index uint64) members {
 	return m
 }
 
-// HandOver transfers leadership to the named server or, if server is empty, to the one with the
+// TransferLeadership transfers leadership to the named server or, if server is empty, to the one with the
 // longest log. The group stops accepting proposals and waits until all its entries are committed
 // before the transfer, so nothing is rolled back.
-func (g *Group) HandOver(server string) error {
+func (g *Group) TransferLeadership(server string) error {
 	if !g.leads {
 		return ErrNotLeader
 	}
@@ -258,16 +258,16 @@ func (g *Group) HandOver(server string) error {
 		return fmt.Errorf("group %s: no server to hand over to", g.name)
 	}
 	g.wake()
-	g.successor, g.handOverTicks = best, 2*electionTicks
+	g.successor, g.transferTicks = best, 2*electionTicks
 	g.scheduleWork()
-	g.handOverWhenIdle()
+	g.transferWhenIdle()
 	return nil
 }
 
-// handOverWhenIdle transfers leadership once no proposal is outstanding.
-func (g *Group) handOverWhenIdle() {
-	if g.successor != 0 && g.leads && len(g.ahead) == 0 {
-		g.callLibrary(func() error {
+// transferWhenIdle transfers leadership once no proposal is outstanding.
+func (g *Group) transferWhenIdle() {
+	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 {
+		g.callRaft(func() error {
 			g.node.TransferLeader(g.successor)
 			return nil
 		})

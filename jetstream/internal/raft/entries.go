@@ -14,18 +14,18 @@ import (
 
 // A leader is at most this far ahead of what has been agreed on.
 const (
-	maxAhead      = 64
-	maxAheadBytes = 8 << 20
+	maxUncommitted      = 64
+	maxUncommittedBytes = 8 << 20
 )
 
 // Errors of Propose.
 var (
 	// ErrNotLeader means that this server does not lead the group, or not yet.
 	ErrNotLeader = errors.New("not the leader of the group")
-	// ErrAhead means that too many entries are not agreed on yet: try again after a Release.
-	ErrAhead = errors.New("too much is not agreed on yet")
-	// ErrHandingOver means that the leader is about to hand over.
-	ErrHandingOver = errors.New("the leader of the group is handing over")
+	// ErrTooManyUncommitted means that too many entries are not agreed on yet: try again after a Release.
+	ErrTooManyUncommitted = errors.New("too much is not agreed on yet")
+	// ErrTransferring means that the leader is about to hand over.
+	ErrTransferring = errors.New("the leader of the group is handing over")
 )
 
 // Propose calls entry with the next index and appends the result to the log, unless it is nil. The
@@ -37,9 +37,9 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 	case !g.leads:
 		return ErrNotLeader
 	case g.successor != 0 || g.node.BasicStatus().LeadTransferee != etcdraft.None:
-		return ErrHandingOver
-	case len(g.ahead) >= maxAhead || g.aheadBytes >= maxAheadBytes:
-		return ErrAhead
+		return ErrTransferring
+	case len(g.uncommitted) >= maxUncommitted || g.uncommittedBytes >= maxUncommittedBytes:
+		return ErrTooManyUncommitted
 	}
 	g.wake()
 	index := g.last + 1
@@ -47,13 +47,13 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 	if data == nil {
 		return nil
 	}
-	g.ahead = append(g.ahead, len(data))
-	g.aheadBytes += len(data)
+	g.uncommitted = append(g.uncommitted, len(data))
+	g.uncommittedBytes += len(data)
 	if len(data) == 0 || len(data) > MaxEntryBytes {
 		g.end(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
 		return g.err
 	}
-	g.callLibrary(func() error { return g.node.Propose(data) })
+	g.callRaft(func() error { return g.node.Propose(data) })
 	g.processReady()
 	if g.leads && g.last != index {
 		g.end(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.last))
@@ -65,12 +65,12 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 func (g *Group) processReady() {
 	for g.err == nil && g.node.HasReady() {
 		var ready etcdraft.Ready
-		g.callLibrary(func() error {
+		g.callRaft(func() error {
 			ready = g.node.Ready()
 			return nil
 		})
 		g.noteLeader()
-		g.noteConfirmed(ready.ReadStates)
+		g.noteReadIndex(ready.ReadStates)
 		if n := len(ready.Entries); n > 0 {
 			g.last, g.idle = ready.Entries[n-1].GetIndex(), 0
 		}
@@ -86,7 +86,7 @@ func (g *Group) processReady() {
 				g.send(m)
 			}
 		}
-		g.handOverWhenIdle()
+		g.transferWhenIdle()
 	}
 }
 
@@ -94,8 +94,8 @@ func (g *Group) processReady() {
 // new leader.
 func (g *Group) noteLeader() {
 	st := g.node.BasicStatus()
-	if g.doubt != nil && st.RaftState == etcdraft.StateLeader {
-		g.endDoubt() // enough others have said that they have no more
+	if g.recovery != nil && st.RaftState == etcdraft.StateLeader {
+		g.endRecovery() // enough others have said that they have no more
 	}
 	if g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == g.term {
 		return
@@ -105,7 +105,7 @@ func (g *Group) noteLeader() {
 		leader = m.Server
 	}
 	if g.leads || leader != g.leader {
-		g.leads, g.leader, g.leaderSince, g.ahead, g.aheadBytes, g.successor, g.handOverTicks = false, leader, g.host.ticks, nil, 0, 0, 0
+		g.leads, g.leader, g.leaderSince, g.uncommitted, g.uncommittedBytes, g.successor, g.transferTicks = false, leader, g.host.ticks, nil, 0, 0, 0
 		g.answered = g.asked
 		g.changeIndex = 0 // another leader may have replaced that entry
 		g.machine.Follow(leader)
@@ -173,7 +173,7 @@ func (g *Group) step(m *pb.Message) {
 	if m.GetType() == pb.MsgApp {
 		g.announced = m.GetCommit()
 	}
-	g.callLibrary(func() error {
+	g.callRaft(func() error {
 		_ = g.node.Step(m) // a message that it refuses counts as lost
 		return nil
 	})
@@ -196,8 +196,8 @@ func (g *Group) applyCommitted(m *pb.Message) {
 			return
 		}
 	}
-	if len(g.ahead) == 0 {
-		g.answerStateRequests()
+	if len(g.uncommitted) == 0 {
+		g.serveSnapshotRequests()
 	}
 	for _, r := range m.GetResponses() {
 		g.step(r)
@@ -219,13 +219,13 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		}
 		return nil
 	case g.leads && e.GetTerm() == g.term:
-		if len(g.ahead) == 0 {
+		if len(g.uncommitted) == 0 {
 			return errors.New("it is not the leader's own")
 		}
-		g.aheadBytes -= g.ahead[0]
-		g.ahead = g.ahead[1:]
+		g.uncommittedBytes -= g.uncommitted[0]
+		g.uncommitted = g.uncommitted[1:]
 		g.installed = index
-		return g.machine.Release(index)
+		return g.machine.Committed(index)
 	case index <= g.installed:
 		if r, ok := g.machine.(Recaller); ok {
 			return r.Recall(index, e.GetData())
@@ -233,7 +233,7 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		return nil
 	}
 	g.installed = index
-	return g.machine.Redo(index, e.GetData())
+	return g.machine.Apply(index, e.GetData())
 }
 
 // send sends a message to another member.
@@ -252,8 +252,8 @@ func (g *Group) send(m *pb.Message) {
 		return
 	}
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() {
-		if d := g.doubt; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.enough {
-			g.endDoubt()
+		if d := g.recovery; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.enough {
+			g.endRecovery()
 		}
 		// The library also confirms messages that only carry the commit index. Nobody waits for those replies.
 		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
@@ -284,12 +284,12 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 // there. A copy that lacks some of those entries then gets the machine's state instead.
 func (g *Group) Synced(index uint64) error {
 	index = min(index, g.applied, g.lastUnneeded())
-	if g.err != nil || index <= g.log.Base().Index || g.doubt != nil && g.doubt.waiting {
+	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.waiting {
 		return g.err
 	}
 	g.saved.members = g.membersAt(index)
 	g.changes = slices.DeleteFunc(g.changes, func(c change) bool { return c.index <= index })
-	return g.log.Cut(index, appendSaved(nil, &g.saved))
+	return g.log.Compact(index, appendSaved(nil, &g.saved))
 }
 
 // maxKeptBytes is the size up to which a log is kept for copies that are behind.
@@ -302,7 +302,7 @@ func (g *Group) lastUnneeded() uint64 {
 	if g.err != nil || g.log.Bytes() > maxKeptBytes {
 		return index
 	}
-	if g.shownIndex > 0 && g.host.ticks-g.stateSentAt < 2*answerTicks {
+	if g.shownIndex > 0 && g.host.ticks-g.snapshotSentAt < 2*responseTicks {
 		index = g.shownIndex
 	}
 	for i := range g.members.list {

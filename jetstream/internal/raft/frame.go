@@ -56,17 +56,17 @@ const (
 type partKind uint8
 
 const (
-	partMessage   partKind = 1 + iota // of the library
-	partRest                          // the group rests: no more heartbeats
-	partRemoved                       // the receiver is no longer a member
-	partAsk                           // requests a part of the state
-	partState                         // a part of the state
-	partHeard                         // the last mark heard from the receiver
-	partConfirmed                     // the sender has that mark in its journal
-	partLeftOut                       // the receiver is no longer a member, and its data may differ (rescue.go)
-	partAlive                         // the sender believes it is a member; the receiver answers if it is not
-	partDoubt                         // the sender may have lost entries, and asks where the receiver's log ends (doubt.go)
-	partLogEnd                        // the answer to partDoubt
+	partMessage         partKind = 1 + iota // of the library
+	partQuiesce                             // the group rests: no more heartbeats
+	partRemoved                             // the receiver is no longer a member
+	partSnapshotRequest                     // requests a part of the state
+	partSnapshot                            // a part of the state
+	partHeard                               // the last mark heard from the receiver
+	partConfirmed                           // the sender has that mark in its journal
+	partLeftOut                             // the receiver is no longer a member, and its data may differ (rescue.go)
+	partAlive                               // the sender believes it is a member; the receiver answers if it is not
+	partRecovering                          // the sender may have lost entries, and asks where the receiver's log ends (doubt.go)
+	partLogEnd                              // the answer to partRecovering
 )
 
 // Flags of a message.
@@ -99,17 +99,17 @@ func readMark(v *store.Varints) (m mark) {
 
 // part is one part of a frame.
 type part struct {
-	kind     partKind
-	group    string
-	to, from uint64
-	message  *pb.Message  // message
-	at       journal.Mark // rest, ask, state, doubt, log end
-	agreed   journal.Mark // doubt: the last entry that the sender knows to be agreed on
-	known    bool         // doubt: the sender accepts the receiver's messages; log end: the sender has the agreed entry
-	number   uint64       // ask, state; doubt, log end: a term
-	members  members      // state
-	data     []byte       // ask, state
-	mark     mark         // heard, confirmed
+	kind      partKind
+	group     string
+	to, from  uint64
+	message   *pb.Message  // message
+	at        journal.Mark // rest, ask, state, doubt, log end
+	committed journal.Mark // doubt: the last entry that the sender knows to be agreed on
+	known     bool         // doubt: the sender accepts the receiver's messages; log end: the sender has the agreed entry
+	number    uint64       // ask, state; doubt, log end: a term
+	members   members      // state
+	data      []byte       // ask, state
+	mark      mark         // heard, confirmed
 }
 
 func appendPart(b []byte, p *part) []byte {
@@ -123,20 +123,20 @@ func appendPart(b []byte, p *part) []byte {
 	switch p.kind {
 	case partMessage:
 		b = appendMessage(b, p.message)
-	case partRest:
+	case partQuiesce:
 		b = u(u(b, p.at.Term), p.at.Index)
-	case partDoubt, partLogEnd:
+	case partRecovering, partLogEnd:
 		b = u(u(b, p.at.Term), p.at.Index)
-		if p.kind == partDoubt {
-			b = u(u(b, p.agreed.Term), p.agreed.Index)
+		if p.kind == partRecovering {
+			b = u(u(b, p.committed.Term), p.committed.Index)
 		}
 		b = append(u(b, p.number), 0)
 		if p.known {
 			b[len(b)-1] = 1
 		}
-	case partAsk:
+	case partSnapshotRequest:
 		b = append(u(u(u(b, p.number), p.at.Index), uint64(len(p.data))), p.data...)
-	case partState:
+	case partSnapshot:
 		b = u(u(u(b, p.number), p.at.Index), p.at.Term)
 		b = appendMembers(b, &p.members)
 		b = append(u(b, uint64(len(p.data))), p.data...)
@@ -163,19 +163,19 @@ func readPart(v *store.Varints) (p part, err error) {
 			p.message.To, p.message.From = &p.to, &p.from
 		}
 		return p, err
-	case partRest:
+	case partQuiesce:
 		p.at.Term, p.at.Index = v.Uint(), v.Uint()
 	case partRemoved, partLeftOut, partAlive:
-	case partDoubt, partLogEnd:
+	case partRecovering, partLogEnd:
 		p.at = journal.Mark{Term: v.Uint(), Index: v.Uint()}
-		if p.kind == partDoubt {
-			p.agreed = journal.Mark{Term: v.Uint(), Index: v.Uint()}
+		if p.kind == partRecovering {
+			p.committed = journal.Mark{Term: v.Uint(), Index: v.Uint()}
 		}
 		p.number, p.known = v.Uint(), v.Byte() != 0
-	case partAsk:
+	case partSnapshotRequest:
 		p.number, p.at.Index = v.Uint(), v.Uint()
 		p.data = v.Bytes(v.Count(1))
-	case partState:
+	case partSnapshot:
 		p.number, p.at = v.Uint(), journal.Mark{Index: v.Uint(), Term: v.Uint()}
 		if p.members, err = readMembers(v); err != nil {
 			return p, err

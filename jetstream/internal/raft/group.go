@@ -20,16 +20,16 @@ type Group struct {
 	host    *Host
 	name    string
 	id      uint64
-	machine Machine
+	machine StateMachine
 	node    *etcdraft.RawNode
 	log     *journal.Log
 	saved   saved // the last state of the log; its members are those at the log's base
 	err     error
 
-	dirty   bool   // in Host.dirty
-	resting bool   // not in Host.awake
-	writes  *Batch // the last batch with data of this group, until it is written
-	idle    int    // ticks since the last change
+	dirty    bool   // in Host.dirty
+	quiesced bool   // not in Host.awake
+	writes   *Batch // the last batch with data of this group, until it is written
+	idle     int    // ticks since the last change
 	// confirmed is the last log position that this member has confirmed to the leader.
 	confirmed journal.Mark
 
@@ -42,34 +42,34 @@ type Group struct {
 	waiting   []*pb.Message // to apply, while the machine is being installed
 
 	// Of a leader.
-	leader        string // as last reported to the machine
-	leaderSince   int    // the tick when that began
-	leads         bool
-	term          uint64
-	last          uint64 // the last entry of the log
-	ahead         []int  // sizes of own entries that are not agreed on
-	aheadBytes    int
-	asked         uint64   // the last question whether it still leads
-	answered      uint64   // the last one that needs no more answers
-	wanted        []string // servers that shall have a copy
-	observers     []string // servers that shall follow without a vote
-	changeIndex   uint64   // index of the last change of members that it has proposed
-	memberChange  uint64   // index of a change of members that others may not know to be agreed on, 0 for none
-	successor     uint64   // the member that it hands over to
-	handOverTicks int      // ticks left for it
+	leader           string // as last reported to the machine
+	leaderSince      int    // the tick when that began
+	leads            bool
+	term             uint64
+	last             uint64 // the last entry of the log
+	uncommitted      []int  // sizes of own entries that are not agreed on
+	uncommittedBytes int
+	asked            uint64   // the last question whether it still leads
+	answered         uint64   // the last one that needs no more answers
+	wanted           []string // servers that shall have a copy
+	observers        []string // servers that shall follow without a vote
+	changeIndex      uint64   // index of the last change of members that it has proposed
+	memberChange     uint64   // index of a change of members that others may not know to be agreed on, 0 for none
+	successor        uint64   // the member that it hands over to
+	transferTicks    int      // ticks left for it
 
 	learnerHeard map[uint64]int // by member: the tick when a learner last sent something
 
-	stateSentAt int    // the tick when a copy was last sent a part of the state
-	shownIndex  uint64 // the index of that state
+	snapshotSentAt int    // the tick when a copy was last sent a part of the state
+	shownIndex     uint64 // the index of that state
 
 	campaignTicks int    // ticks left in which to ask for votes soon
 	newcomer      Member // the last sender that this copy does not know as a member yet
 
-	doubt         *doubt // nil unless this member is in doubt
-	catchUp       catchUp
-	retries       []func()       // calls to the machine that returned ErrLater
-	stateRequests []stateRequest // that wait while the leader works ahead
+	recovery         *recovery // nil unless this member is in doubt
+	catchUp          catchUp
+	retries          []func()          // calls to the machine that returned ErrLater
+	snapshotRequests []snapshotRequest // that wait while the leader works ahead
 }
 
 // change records the members from an index on.
@@ -100,11 +100,11 @@ func (g *Group) Current() bool {
 		return false
 	}
 	st := g.node.BasicStatus()
-	return g.err == nil && st.Lead != etcdraft.None && !g.catchUp.needed && g.doubt == nil && g.applied == st.GetCommit()
+	return g.err == nil && st.Lead != etcdraft.None && !g.catchUp.needed && g.recovery == nil && g.applied == st.GetCommit()
 }
 
-// Copy is what a leader knows of another member.
-type Copy struct {
+// Progress is what a leader knows of another member.
+type Progress struct {
 	Member
 	// Lag is how many entries it has not confirmed.
 	Lag uint64
@@ -115,16 +115,16 @@ type Copy struct {
 }
 
 // Learns reports whether the copy does not have everything yet.
-func (c *Copy) Learns() bool { return c.Role&Learner != 0 }
+func (c *Progress) Learns() bool { return c.Role&Learner != 0 }
 
-// Copies returns the other members, sorted by their numbers.
-func (g *Group) Copies() (list []Copy) {
+// Progress returns the other members, sorted by their numbers.
+func (g *Group) Progress() (list []Progress) {
 	for i := range g.members.list {
 		m := &g.members.list[i]
 		if m.ID == g.id {
 			continue
 		}
-		c := Copy{Member: *m, Gone: !g.host.reaches(m)}
+		c := Progress{Member: *m, Gone: !g.host.reaches(m)}
 		if g.leads {
 			c.Lag = g.last - min(g.matchOf(m.ID), g.last)
 		}
@@ -136,19 +136,19 @@ func (g *Group) Copies() (list []Copy) {
 	return list
 }
 
-// FounderID is the number of the member that begins a group.
-const FounderID = 1
+// BootstrapID is the number of the member that begins a group.
+const BootstrapID = 1
 
-// Found creates a new group with one member, on this server. Want adds others. The log begins after
+// Bootstrap creates a new group with one member, on this server. Want adds others. The log begins after
 // the last entry that the machine has applied.
-func (h *Host) Found(name string, machine Machine) (*Group, error) {
+func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	if h.err != nil {
 		return nil, h.err
 	}
 	if l := h.opt.Journal.Log(name); !validName(name) || l != nil {
 		return nil, fmt.Errorf("found group %q: the name is taken, or none", name)
 	}
-	s := saved{id: FounderID, term: 1, members: members{highestID: FounderID, list: []Member{{ID: FounderID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
+	s := saved{id: BootstrapID, term: 1, members: members{highestID: BootstrapID, list: []Member{{ID: BootstrapID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
 	g, err := h.newGroup(name, machine, s)
 	if err != nil {
 		return nil, fmt.Errorf("found group %s: %w", name, err)
@@ -161,7 +161,7 @@ func (h *Host) Found(name string, machine Machine) (*Group, error) {
 }
 
 // Restart opens a group that is in the journal.
-func (h *Host) Restart(name string, machine Machine) (*Group, error) {
+func (h *Host) Restart(name string, machine StateMachine) (*Group, error) {
 	l := h.opt.Journal.Log(name)
 	if h.err != nil || l == nil || !validName(name) || h.Group(name) != nil {
 		return nil, errors.Join(fmt.Errorf("restart group %q: it is not there, or open", name), h.err)
@@ -208,7 +208,7 @@ func (h *Host) joinGroup(x *part) *Group {
 	return g
 }
 
-func (h *Host) newGroup(name string, machine Machine, s saved) (*Group, error) {
+func (h *Host) newGroup(name string, machine StateMachine, s saved) (*Group, error) {
 	l, err := h.opt.Journal.Create(name)
 	if err != nil {
 		return nil, err
@@ -221,18 +221,18 @@ func (h *Host) newGroup(name string, machine Machine, s saved) (*Group, error) {
 func (g *Group) start() error {
 	base := g.log.Base()
 	g.applied, g.last, g.members = base.Index, g.log.Last().Index, g.saved.members
-	if g.saved.unsure {
-		g.doubt = &doubt{before: g.saved.term, logEnds: make(map[uint64]logEnd)}
+	if g.saved.recovering {
+		g.recovery = &recovery{before: g.saved.term, logEnds: make(map[uint64]logEnd)}
 	}
 	if g.saved.unusable {
 		g.installed = 0
 	}
 	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.installed < base.Index
-	g.callLibrary(func() error {
+	g.callRaft(func() error {
 		node, err := etcdraft.NewRawNode(&etcdraft.Config{
 			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,
-			AsyncStorageWrites: true, MaxSizePerMsg: frameBytes, MaxCommittedSizePerReady: maxAheadBytes,
-			MaxInflightMsgs: maxAhead, MaxInflightBytes: 4 * frameBytes, CheckQuorum: true, PreVote: true,
+			AsyncStorageWrites: true, MaxSizePerMsg: frameBytes, MaxCommittedSizePerReady: maxUncommittedBytes,
+			MaxInflightMsgs: maxUncommitted, MaxInflightBytes: 4 * frameBytes, CheckQuorum: true, PreVote: true,
 			DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: logger{},
 		})
 		g.node = node
@@ -246,15 +246,15 @@ func (g *Group) start() error {
 	g.host.awake = append(g.host.awake, g)
 	g.scheduleWork()
 	g.host.addPeers(&g.members)
-	if len(g.members.list) == 1 && g.members.list[0].ID == g.id && g.doubt == nil {
-		g.callLibrary(g.node.Campaign) // there is nobody to wait for
+	if len(g.members.list) == 1 && g.members.list[0].ID == g.id && g.recovery == nil {
+		g.callRaft(g.node.Campaign) // there is nobody to wait for
 	}
 	return g.err
 }
 
-// callLibrary runs f, which calls the library. The library panics when it finds its log
+// callRaft runs f, which calls the library. The library panics when it finds its log
 // inconsistent, and on some unexpected messages; such a panic ends this group and no other.
-func (g *Group) callLibrary(f func() error) {
+func (g *Group) callRaft(f func() error) {
 	if g.err != nil {
 		return
 	}

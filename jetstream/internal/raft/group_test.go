@@ -160,11 +160,11 @@ func TestStateThatIsTooOld(t *testing.T) {
 		if s == leader {
 			continue
 		}
-		g.requestState(g.findPeer(leader.host.Group(groupName(0)).id), leader.host.Group(groupName(0)).id)
+		g.requestSnapshot(g.findPeer(leader.host.Group(groupName(0)).id), leader.host.Group(groupName(0)).id)
 		before := s.machines[0].now
 		old := journal.Mark{Index: g.applied - 2, Term: g.log.Last().Term}
 		g.catchUp.needed = true // as while it is given one
-		g.receiveState(&part{from: g.catchUp.from, number: g.catchUp.number, at: old, members: g.members, data: make([]byte, 17)})
+		g.receiveSnapshot(&part{from: g.catchUp.from, number: g.catchUp.number, at: old, members: g.members, data: make([]byte, 17)})
 		if s.machines[0].now != before {
 			t.Errorf("%s: it has %v, and was given a state as of entry %d", s.name, s.machines[0].now, old.Index)
 		}
@@ -222,8 +222,8 @@ func TestLeaderIsLostAfterChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.pass(t, "complete again", func() bool {
-			copies := leader.host.Group(groupName(i)).Copies()
-			return len(copies) == 2 && !slices.ContainsFunc(copies, func(c Copy) bool { return c.Learns() || c.Gone || c.Lag > 0 })
+			copies := leader.host.Group(groupName(i)).Progress()
+			return len(copies) == 2 && !slices.ContainsFunc(copies, func(c Progress) bool { return c.Learns() || c.Gone || c.Lag > 0 })
 		})
 		w.stop(leader, false)
 		w.pass(t, "led by another server", func() bool { return w.leader(i) != nil })
@@ -256,10 +256,10 @@ func TestHandOver(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := first.host.Group(groupName(0)).HandOver(""); err != nil {
+	if err := first.host.Group(groupName(0)).TransferLeadership(""); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.propose(first, 0); !errors.Is(err, ErrHandingOver) {
+	if err := w.propose(first, 0); !errors.Is(err, ErrTransferring) {
 		t.Errorf("publishing while handing over: %v", err)
 	}
 	w.exchange(t)
@@ -365,7 +365,7 @@ func TestChangeOfMembersThatWasTakenBack(t *testing.T) {
 	w.pass(t, "led by another", func() bool { l := w.leader(0); return l != nil && l != first })
 	cut(false)
 	w.pass(t, "changed", w.healthy)
-	if err := w.leader(0).host.Group(groupName(0)).HandOver(first.name); err != nil {
+	if err := w.leader(0).host.Group(groupName(0)).TransferLeadership(first.name); err != nil {
 		t.Fatal(err)
 	}
 	w.pass(t, "led by the first one again", func() bool { return w.leader(0) == first })
@@ -429,7 +429,7 @@ func TestDamagedJournal(t *testing.T) {
 		t.Fatalf("damaged journal: %v", err)
 	}
 	s.disk = s.disk.Kill() // the other process is gone
-	if _, err := journal.SetAside(s.disk, "journal"); err != nil {
+	if _, err := journal.Quarantine(s.disk, "journal"); err != nil {
 		t.Fatal(err)
 	}
 	s.machines = [simGroups]*machine{}
@@ -524,11 +524,11 @@ func FuzzFrame(f *testing.F) {
 		Entries: []*pb.Entry{toRaft(&journal.Entry{Mark: journal.Mark{Index: 8, Term: 3}, Data: []byte("entry")})},
 	}
 	for _, p := range []part{
-		{kind: partHeard, mark: mark{7, 8, 9}}, {kind: partRest, group: "g", to: 1, from: 2, at: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
-		{kind: partAsk, group: "g", to: 1, from: 2, number: 1, at: journal.Mark{Index: 7}, data: []byte("ask")},
-		{kind: partDoubt, group: "g", to: 1, from: 2, at: at, agreed: at, number: 3, known: true},
+		{kind: partHeard, mark: mark{7, 8, 9}}, {kind: partQuiesce, group: "g", to: 1, from: 2, at: at}, {kind: partRemoved, group: "g", to: 1, from: 2},
+		{kind: partSnapshotRequest, group: "g", to: 1, from: 2, number: 1, at: journal.Mark{Index: 7}, data: []byte("ask")},
+		{kind: partRecovering, group: "g", to: 1, from: 2, at: at, committed: at, number: 3, known: true},
 		{kind: partLogEnd, group: "g", to: 1, from: 2, at: at, number: 3},
-		{kind: partState, group: "g", to: 1, from: 2, number: 1, at: at, members: m, data: []byte("state")},
+		{kind: partSnapshot, group: "g", to: 1, from: 2, number: 1, at: at, members: m, data: []byte("state")},
 		{kind: partMessage, group: "g", to: 1, from: 2, message: app},
 	} {
 		f.Add(appendPart(nil, &p))

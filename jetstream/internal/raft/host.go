@@ -17,16 +17,16 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
-// RestingTicks is how many ticks a host at rest may make at once. It is far enough below goneTicks
+// QuiescedTicks is how many ticks a host at rest may make at once. It is far enough below goneTicks
 // for a heartbeat to be late by most of a second.
-const RestingTicks = 3
+const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
 const (
 	electionTicks  = 10 // without a leader, and up to twice that
 	heartbeatTicks = 1
 	goneTicks      = 15 // without a frame, until a server counts as gone
-	restTicks      = 20 // without anything new, until a group rests
+	quiesceTicks   = 20 // without anything new, until a group rests
 	heardTicks     = 10 // between writes of the other servers' marks
 )
 
@@ -37,7 +37,7 @@ type Options struct {
 	Transport Transport
 	// Join returns a new machine for a group that has added this server, or nil if the group must not
 	// be here, or not yet.
-	Join func(group string) Machine
+	Join func(group string) StateMachine
 	// Boot is a number that changes when the computer restarts and unsynced data is lost, 0 if unknown.
 	Boot uint64
 	// Unsynced is set if entries may be confirmed before they are synced, in a journal that allows it.
@@ -114,7 +114,7 @@ func (h *Host) startRun() error {
 	if h.heardLog, err = j.Create(heardLog); err != nil {
 		return err
 	}
-	if err = h.beginDoubts(); err != nil {
+	if err = h.beginRecovery(); err != nil {
 		return err
 	}
 	h.self.disk = random()
@@ -127,7 +127,7 @@ func (h *Host) startRun() error {
 	h.self.run, h.self.place = random(), j.Place()
 	h.runs = append(h.runs, run{h.self.run, h.self.place})
 	h.runs = h.runs[max(0, len(h.runs)-maxRuns):]
-	if err := own.Cut(0, h.identity()); err != nil {
+	if err := own.Compact(0, h.identity()); err != nil {
 		return err
 	}
 	b := j.Take()
@@ -239,9 +239,9 @@ func (h *Host) Tick() {
 	h.startCatchUps()
 }
 
-// AtRest reports whether there are groups, and all of them rest. Until one wakes, the owner may save
-// up RestingTicks ticks and make them in a row: the other servers then get one heartbeat for all.
-func (h *Host) AtRest() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
+// Quiesced reports whether there are groups, and all of them rest. Until one wakes, the owner may save
+// up QuiescedTicks ticks and make them in a row: the other servers then get one heartbeat for all.
+func (h *Host) Quiesced() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
 
 // Receive handles a frame from another server, and keeps the slice. Malformed input is dropped with
 // an error.
@@ -376,7 +376,7 @@ func (h *Host) Written(b *Batch, err error) {
 	}
 	for _, g := range b.restarted {
 		if g.err == nil {
-			g.beginAnew()
+			g.restartAsRescued()
 		}
 	}
 	for _, install := range b.installs {

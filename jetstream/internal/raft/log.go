@@ -23,8 +23,8 @@ type saved struct {
 	// removed: this member was removed, and a leader that does not know that must not bring it back.
 	// Without its log it would vote for anybody.
 	removed bool
-	// unsure: this member may have forgotten entries that it has confirmed (doubt.go).
-	unsure bool
+	// recovering: this member may have forgotten entries that it has confirmed (doubt.go).
+	recovering bool
 	// unusable: the machine's data must not be used, because it is a partial state or differs from the
 	// other copies.
 	unusable bool
@@ -33,9 +33,9 @@ type saved struct {
 const (
 	savedVersion = 1
 
-	savedRemoved  = 1 << 0
-	savedUnsure   = 1 << 1
-	savedUnusable = 1 << 2
+	savedRemoved    = 1 << 0
+	savedRecovering = 1 << 1
+	savedUnusable   = 1 << 2
 )
 
 var errSaved = errors.New("state of the group is malformed")
@@ -46,8 +46,8 @@ func appendSaved(b []byte, s *saved) []byte {
 	if s.removed {
 		flags |= savedRemoved
 	}
-	if s.unsure {
-		flags |= savedUnsure
+	if s.recovering {
+		flags |= savedRecovering
 	}
 	if s.unusable {
 		flags |= savedUnusable
@@ -65,7 +65,7 @@ func parseSaved(b []byte) (s saved, err error) {
 	}
 	v := store.Varints{Rest: b[1:]}
 	flags := v.Byte()
-	s = saved{removed: flags&savedRemoved != 0, unsure: flags&savedUnsure != 0, unusable: flags&savedUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
+	s = saved{removed: flags&savedRemoved != 0, recovering: flags&savedRecovering != 0, unusable: flags&savedUnusable != 0, id: v.Uint(), term: v.Uint(), vote: v.Uint(), commit: v.Uint()}
 	s.members, err = readMembers(&v)
 	if err != nil || v.Bad || len(v.Rest) > 0 || s.id == 0 || flags >= savedUnusable<<1 {
 		return s, errors.Join(errSaved, err)
@@ -87,7 +87,7 @@ func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 // Entries implements etcdraft.Storage.
 func (s storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	list, err := s.log.Entries(lo, hi-1, maxSize)
-	if errors.Is(err, journal.ErrCut) {
+	if errors.Is(err, journal.ErrCompacted) {
 		return nil, etcdraft.ErrCompacted
 	} else if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ func fromRaft(e *pb.Entry) journal.Entry {
 }
 
 // logger discards the library's log lines. Its panics end the group concerned, see
-// Group.callLibrary.
+// Group.callRaft.
 type logger struct{}
 
 func (logger) Debug(...any)              {}

@@ -95,8 +95,8 @@ const stateParts = 3
 
 func (m *machine) Applied() uint64 { return m.now.applied }
 
-// MayForget implements Forgiver.
-func (m *machine) MayForget() bool { return true }
+// AcksBeforeSync implements Forgiver.
+func (m *machine) AcksBeforeSync() bool { return true }
 
 // IsRead implements Reader: of one group the copies are.
 func (m *machine) IsRead() bool { return m.truth.name == groupName(0) }
@@ -116,7 +116,7 @@ func (m *machine) agree(now amount) error {
 	return nil
 }
 
-func (m *machine) Redo(index uint64, entry []byte) error {
+func (m *machine) Apply(index uint64, entry []byte) error {
 	if m.fails != nil {
 		return m.fails
 	}
@@ -126,7 +126,7 @@ func (m *machine) Redo(index uint64, entry []byte) error {
 	return m.agree(amount{index, m.now.sum.add(entry)})
 }
 
-func (m *machine) Release(index uint64) error {
+func (m *machine) Committed(index uint64) error {
 	if len(m.ahead) == 0 || m.ahead[0].applied != index {
 		return fmt.Errorf("release of %d with %v ahead", index, m.ahead)
 	}
@@ -159,8 +159,8 @@ type read struct {
 	acked    uint64 // the last entry that had been acknowledged then, by anybody
 }
 
-// Confirm implements Confirmer: the reads are answered, and must not miss what was acknowledged before them.
-func (m *machine) Confirm(question uint64) {
+// ReadIndexConfirmed implements Confirmer: the reads are answered, and must not miss what was acknowledged before them.
+func (m *machine) ReadIndexConfirmed(question uint64) {
 	for ; len(m.reads) > 0 && m.reads[0].question <= question; m.reads = m.reads[1:] {
 		m.world.stats.reads++
 		if r := m.reads[0]; r.has < r.acked {
@@ -185,7 +185,7 @@ func (m *machine) later() bool {
 	return m.asked
 }
 
-func (m *machine) State(index uint64, ask []byte) ([]byte, error) {
+func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	if ask == nil { // as it is now, whenever the answer comes
 		m.shown = amount{index, m.now.sum}
 	}
@@ -202,7 +202,7 @@ func (m *machine) State(index uint64, ask []byte) ([]byte, error) {
 	return binary.LittleEndian.AppendUint64(b, m.shown.sum.hash), nil
 }
 
-func (m *machine) Install(index uint64, part []byte, first bool) ([]byte, error) {
+func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	if m.later() {
 		return nil, ErrLater
 	}

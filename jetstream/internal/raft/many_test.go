@@ -22,7 +22,7 @@ func newCrowd(t *testing.T, groups int) *crowd {
 	c := &crowd{world: newCluster(t), t: t, truths: map[string]*truth{}}
 	for _, s := range c.servers[1:3] {
 		join := s.host.opt.Join
-		s.host.opt.Join = func(name string) Machine {
+		s.host.opt.Join = func(name string) StateMachine {
 			if c.truths[name] == nil {
 				return join(name)
 			}
@@ -33,7 +33,7 @@ func newCrowd(t *testing.T, groups int) *crowd {
 	for i := range groups {
 		name := fmt.Sprint("stream-", i)
 		c.names, c.truths[name] = append(c.names, name), &truth{name: name, acked: map[uint64]uint64{}}
-		g, err := first.host.Found(name, c.makeMachine(first, name))
+		g, err := first.host.Bootstrap(name, c.makeMachine(first, name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -190,7 +190,7 @@ func TestReturningServerTakesLittleAtATime(t *testing.T) {
 		if c.stats.acked != want {
 			t.Fatalf("%d entries wait for the server that catches up", want-c.stats.acked)
 		}
-		most = max(most, countParts(t, slices.Concat(slow[:]...), partState))
+		most = max(most, countParts(t, slices.Concat(slow[:]...), partSnapshot))
 	}
 	if most == 0 || most > 2 {
 		t.Errorf("%d parts of states were under way at a time, want 1 or 2", most)

@@ -134,7 +134,7 @@ func (h *Host) writeHeard() {
 	for _, m := range h.heard {
 		b = appendMark(b, m)
 	}
-	if err := h.heardLog.Cut(0, b); err != nil {
+	if err := h.heardLog.Compact(0, b); err != nil {
 		h.fail(err)
 	}
 }

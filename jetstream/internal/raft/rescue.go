@@ -53,7 +53,7 @@ func (h *Host) Rescue(name string) error {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
 	s := g.saved
-	s.id, s.term, s.vote, s.commit, s.unsure = id, g.saved.term+1, 0, g.log.Last().Index+1, false
+	s.id, s.term, s.vote, s.commit, s.recovering = id, g.saved.term+1, 0, g.log.Last().Index+1, false
 	g.log.SetState(appendSaved(nil, &s))
 	e := journal.Entry{Mark: journal.Mark{Index: s.commit, Term: s.term}, Kind: byte(pb.EntryConfChangeV2), Data: data}
 	if err := g.log.Append([]journal.Entry{e}); err != nil {
@@ -69,7 +69,7 @@ func (h *Host) Rescue(name string) error {
 func (g *Group) LostPartner() string {
 	voters := slices.DeleteFunc(slices.Clone(g.members.list), func(m Member) bool { return m.Role == Learner })
 	own := slices.IndexFunc(voters, func(m Member) bool { return m.ID == g.id })
-	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.doubt != nil || g.checkRescue() != nil || g.mayHaveMoreVoters() {
+	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.recovery != nil || g.checkRescue() != nil || g.mayHaveMoreVoters() {
 		return ""
 	}
 	return voters[1-own].Server
@@ -150,8 +150,8 @@ func (h *Host) isLost(m *Member) bool {
 	return p.disk != 0 && p.disk != m.Disk || p.silent >= lostTicks
 }
 
-// beginAnew opens the group again after its log has begun anew.
-func (g *Group) beginAnew() {
+// restartAsRescued opens the group again after its log has begun anew.
+func (g *Group) restartAsRescued() {
 	h := g.host
 	h.groups = slices.DeleteFunc(h.groups, func(x *Group) bool { return x == g })
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
@@ -172,7 +172,7 @@ func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
 		steps = append(steps, &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &g.members.list[i].ID}}})
 	}
 	for _, c := range steps {
-		g.callLibrary(func() error {
+		g.callRaft(func() error {
 			now = g.node.ApplyConfChange(c)
 			return nil
 		})
@@ -206,16 +206,16 @@ func (g *Group) AskIfRemoved(servers []string) {
 func (g *Group) endLeftOut() {
 	from := max(g.applied, g.installed) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.last {
-		list, err := g.log.Entries(from, g.last, maxAheadBytes)
+		list, err := g.log.Entries(from, g.last, maxUncommittedBytes)
 		if err != nil {
 			break // the machine keeps what it has got so far
 		}
 		for i := range list {
 			if e := &list[i]; e.Kind == byte(pb.EntryNormal) && len(e.Data) > 0 && err == nil {
 				if g.leads {
-					err = g.machine.Release(e.Index)
+					err = g.machine.Committed(e.Index)
 				} else {
-					err = g.machine.Redo(e.Index, e.Data)
+					err = g.machine.Apply(e.Index, e.Data)
 				}
 			}
 		}

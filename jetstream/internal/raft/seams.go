@@ -2,33 +2,33 @@ package raft
 
 import "errors"
 
-// Machine is the state machine that a group replicates: a stream, or the list of streams. Its
+// StateMachine is the state machine that a group replicates: a stream, or the list of streams. Its
 // methods are called on the host's goroutine, and must not call the group.
 //
 // The leader works ahead: it applies what it proposes at once, and learns through Release what has
 // been agreed on. Effects that others can see wait for Release.
-type Machine interface {
+type StateMachine interface {
 	// Applied returns the index of the last entry applied. It is called when the group is opened. A new
 	// or partly installed machine returns 0.
 	Applied() uint64
-	// Redo applies an agreed entry that this machine did not propose.
-	Redo(index uint64, entry []byte) error
-	// Release is called when the machine's own proposals are agreed on up to an index.
-	Release(index uint64) error
+	// Apply applies an agreed entry that this machine did not propose.
+	Apply(index uint64, entry []byte) error
+	// Committed is called when the machine's own proposals are agreed on up to an index.
+	Committed(index uint64) error
 	// Lead is called when this copy becomes the leader and has applied all earlier entries.
 	Lead(term uint64)
 	// Follow is called when this copy does not lead, with the leader's server, "" if unknown. The
 	// machine rolls back what was not released.
 	Follow(leader string)
-	// State returns a part of the state as of an index, for a copy that has to catch up. For the first
+	// Snapshot returns a part of the state as of an index, for a copy that has to catch up. For the first
 	// part ask is nil and index is the last one applied; for later parts ask is what Install returned
 	// on that copy. A part has at most MaxPartBytes. After an error the other copy starts over.
-	State(index uint64, ask []byte) (part []byte, err error)
-	// Install takes a part of another copy's state, which replaces this machine's. It returns what to
+	Snapshot(index uint64, ask []byte) (part []byte, err error)
+	// InstallSnapshot takes a part of another copy's state, which replaces this machine's. It returns what to
 	// ask for next, or nil once the whole state is on disk: the log then begins after index, and
 	// Applied returns index. first is true for the first part of a transfer, also after an abandoned
 	// one.
-	Install(index uint64, part []byte, first bool) (ask []byte, err error)
+	InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error)
 	// State and Install return ErrLater while the work is done on another goroutine. After Retry they
 	// are called again with the same arguments, except that a nil ask becomes empty: the state must be
 	// as of the first call.
@@ -43,18 +43,18 @@ type Recaller interface {
 	Recall(index uint64, entry []byte) error
 }
 
-// Resigner is a machine that has something to propose before another server leads.
-type Resigner interface {
-	// Resign is called when another server is to lead. The machine must then call HandOver.
-	Resign()
-	// Stay is called when no server has taken over: proposals that were refused meanwhile can be repeated.
-	Stay()
+// Transferrer is a machine that has something to propose before another server leads.
+type Transferrer interface {
+	// PrepareTransfer is called when another server is to lead. The machine must then call TransferLeadership.
+	PrepareTransfer()
+	// CancelTransfer is called when no server has taken over: proposals that were refused meanwhile can be repeated.
+	CancelTransfer()
 }
 
-// Confirmer is a machine that asks whether it still leads (ConfirmLead).
-type Confirmer interface {
-	// Confirm is called when a majority has confirmed the leader for a question, and so for all earlier ones.
-	Confirm(question uint64)
+// ReadIndexer is a machine that asks whether it still leads (ReadIndex).
+type ReadIndexer interface {
+	// ReadIndexConfirmed is called when a majority has confirmed the leader for a question, and so for all earlier ones.
+	ReadIndexConfirmed(question uint64)
 }
 
 // Listener is a machine with its own goroutine, for which its group has queued work.
@@ -74,11 +74,11 @@ type Reader interface {
 	IsRead() bool
 }
 
-// Forgiver is a machine that may lose the last agreed entries if most servers of the group lose
+// UnsyncedAcker is a machine that may lose the last agreed entries if most servers of the group lose
 // power at once. In exchange its entries are confirmed before they are synced.
-type Forgiver interface {
-	// MayForget reports whether the machine currently accepts that. Any goroutine may call it.
-	MayForget() bool
+type UnsyncedAcker interface {
+	// AcksBeforeSync reports whether the machine currently accepts that. Any goroutine may call it.
+	AcksBeforeSync() bool
 }
 
 // ErrLater is returned by a machine whose result is not ready yet.

@@ -154,7 +154,7 @@ func (w *world) start(n int) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
 	}
-	join := func(group string) Machine {
+	join := func(group string) StateMachine {
 		for i := range simGroups {
 			if group == groupName(i) {
 				return w.newMachine(s, i, amount{})
@@ -181,7 +181,7 @@ func (w *world) start(n int) error {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
 				if w.plant == votesInDoubt {
-					g.doubt = nil
+					g.recovery = nil
 				}
 			}
 		}
@@ -250,7 +250,7 @@ func (w *world) healthy() bool {
 			}
 			g := s.host.Group(groupName(i))
 			m := g.members.findOnDisk(name, s.host.self.disk)
-			if m == nil || m.Role != Voter || g.doubt != nil || len(g.members.list) != len(want) || g.catchUp.needed || list != nil && !slices.Equal(list, g.members.list) {
+			if m == nil || m.Role != Voter || g.recovery != nil || len(g.members.list) != len(want) || g.catchUp.needed || list != nil && !slices.Equal(list, g.members.list) {
 				return false
 			}
 			list = g.members.list
@@ -387,7 +387,7 @@ func (w *world) work(s *server) error {
 		// It comes back as somebody else, with nothing.
 		w.stop(s, false)
 		s.machines, s.setBack = [simGroups]*machine{}, false
-		_, err := journal.SetAside(s.disk, "journal")
+		_, err := journal.Quarantine(s.disk, "journal")
 		return err
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
@@ -406,7 +406,7 @@ func (w *world) work(s *server) error {
 // publish has a leader work ahead.
 func (w *world) publish(s *server) error {
 	err := w.propose(s, w.rng.IntN(simGroups))
-	if errors.Is(err, ErrNotLeader) || errors.Is(err, ErrAhead) || errors.Is(err, ErrHandingOver) {
+	if errors.Is(err, ErrNotLeader) || errors.Is(err, ErrTooManyUncommitted) || errors.Is(err, ErrTransferring) {
 		return nil
 	}
 	return err
@@ -436,7 +436,7 @@ func (w *world) read(s *server, i int) {
 	if g == nil {
 		return
 	}
-	question, err := g.ConfirmLead()
+	question, err := g.ReadIndex()
 	if err != nil {
 		return
 	}
@@ -445,7 +445,7 @@ func (w *world) read(s *server, i int) {
 		r.acked = max(r.acked, index)
 	}
 	if m.reads = append(m.reads, r); w.plant == readsUnasked {
-		m.Confirm(question)
+		m.ReadIndexConfirmed(question)
 	}
 }
 
@@ -588,7 +588,7 @@ func (w *world) trouble(n int) error {
 		w.want(w.rng.IntN(simGroups))
 	case k < 90:
 		if g := s.host.Group(groupName(w.rng.IntN(simGroups))); g != nil {
-			_ = g.HandOver("") // where nobody can take over it goes on
+			_ = g.TransferLeadership("") // where nobody can take over it goes on
 		}
 	case k < 94:
 		s.host.NoteGone(w.servers[w.rng.IntN(simServers)].name)
@@ -635,7 +635,7 @@ func (w *world) settled() bool {
 				}
 				continue
 			}
-			if !g.resting || s.machines[i].now.sum != w.truths[i].at(w.truths[i].top()) {
+			if !g.quiesced || s.machines[i].now.sum != w.truths[i].at(w.truths[i].top()) {
 				return false
 			}
 		}
@@ -659,8 +659,8 @@ func (w *world) String() string {
 			}
 			st := g.node.Status()
 			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, rests %v; log %d to %d, commit %d, applied %d, machine %d; want %v, members %v; %+v; doubt %+v",
-				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.resting, g.log.Base().Index, g.last, st.GetCommit(), g.applied,
-				g.installed, g.wanted, g.members.list, g.catchUp, g.doubt)
+				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.Base().Index, g.last, st.GetCommit(), g.applied,
+				g.installed, g.wanted, g.members.list, g.catchUp, g.recovery)
 		}
 	}
 	return b.String()
@@ -684,7 +684,7 @@ func newWorld(seed uint64, plant defect, forgets bool) (*world, error) {
 		}
 	}
 	for i := range simGroups {
-		if _, err := w.servers[i].host.Found(groupName(i), w.newMachine(w.servers[i], i, amount{})); err != nil {
+		if _, err := w.servers[i].host.Bootstrap(groupName(i), w.newMachine(w.servers[i], i, amount{})); err != nil {
 			return w, err
 		}
 	}

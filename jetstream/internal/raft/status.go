@@ -22,9 +22,9 @@ type Status struct {
 	Last       journal.Mark // in this member's log
 	CatchingUp bool
 	Voters     int
-	Changing   bool   // members are being changed
-	Stuck      bool   // nobody leads, and too many are lost to elect
-	Copies     []Copy // of the others
+	Changing   bool       // members are being changed
+	Stuck      bool       // nobody leads, and too many are lost to elect
+	Progress   []Progress // of the others
 }
 
 // Status returns what this member knows of the group.
@@ -32,7 +32,7 @@ func (g *Group) Status() Status {
 	st := g.node.BasicStatus()
 	s := Status{
 		State: "FOLLOWER", Term: st.GetTerm(), Leader: g.leader, EverLed: g.log.Last().Term > 1 || g.leader != "", Led: time.Duration(g.host.ticks-g.leaderSince) * TickInterval,
-		Committed: st.GetCommit(), Applied: g.applied, First: g.log.Base().Index + 1, Last: g.log.Last(), CatchingUp: g.catchUp.needed, Voters: g.members.countVoters(), Changing: g.members.isJoint(), Stuck: g.leader == "" && g.lacksMajority(), Copies: g.Copies(),
+		Committed: st.GetCommit(), Applied: g.applied, First: g.log.Base().Index + 1, Last: g.log.Last(), CatchingUp: g.catchUp.needed, Voters: g.members.countVoters(), Changing: g.members.isJoint(), Stuck: g.leader == "" && g.lacksMajority(), Progress: g.Progress(),
 	}
 	switch st.RaftState {
 	case etcdraft.StateLeader:

@@ -21,7 +21,7 @@ type State uint8
 
 // The states.
 const (
-	Agreed   State = iota
+	InSync   State = iota
 	Starting       // the server cannot tell yet
 	Waiting        // for another server, an account or an operator
 	Failed         // a step has failed on this server
@@ -155,7 +155,7 @@ func (l *Loop) work(name string, a *account) {
 func (a *account) record(k meta.Key, r Result) {
 	old, known := a.pending[k.Stream]
 	switch {
-	case r.State == Agreed:
+	case r.State == InSync:
 		delete(a.pending, k.Stream)
 	case known && old.State == r.State:
 		a.pending[k.Stream] = Status{k, r, old.Since}

@@ -47,7 +47,7 @@ func TestLoopBacksOffUntilAgreed(t *testing.T) {
 		}
 		agreed.Store(true)
 		<-time.After(time.Hour)
-		if n := tries.Load(); n != 14 || l.Status(k).State != Agreed || len(l.Pending()) != 0 {
+		if n := tries.Load(); n != 14 || l.Status(k).State != InSync || len(l.Pending()) != 0 {
 			t.Errorf("%d tries, pending: %+v", n, l.Pending())
 		}
 	})

@@ -77,7 +77,7 @@ const (
 	Drop                             // the replica of a group that was dissolved without it
 	Settle                           // serve or discard an unconfirmed stream
 	Unassign                         // a stream whose create was given up
-	GoOnAlone                        // as the only member of the group, which loses nothing
+	ContinueAlone                    // as the only member of the group, which loses nothing
 	Create                           // an empty replica, for the group to add
 	Recreate                         // an unreplicated memory stream that has ended with its server
 	Recover                          // open an offline stream
@@ -103,7 +103,7 @@ const dissolveDelay = 200 * time.Millisecond
 
 // Next returns the next step for a stream. want is its assignment, nil if there is none: that never
 // deletes anything, since the meta group's files may have been lost.
-func Next(want *meta.Listing, have *Local) Step {
+func Next(want *meta.Assignment, have *Local) Step {
 	deleted := want != nil && have.ID != "" && want.Deletes(have.ID)
 	switch {
 	case have.Unconfirmed && have.MetaCurrent:
@@ -128,14 +128,14 @@ func Next(want *meta.Listing, have *Local) Step {
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
 	case want != nil && have.Cause == Unassigned: // also if it is assigned elsewhere, or deleted: opening it settles that
 		return Step{Recover, "it is offline: " + have.Offline}
-	case want == nil || want.Settings == nil:
+	case want == nil || want.StreamConfig == nil:
 		return Step{}
 	}
 	assigned := slices.Contains(want.Members, have.Server)
 	switch {
 	case have.Replica != nil:
 		return nextForReplica(want, have, assigned)
-	case !assigned && (have.ID != want.ID || want.Holder != have.Server || want.Group == ""):
+	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
 		return Step{} // a stream that is moving away still has to bootstrap its group
 	case !have.Account:
 		return Step{LoadAccount, "its account is unknown or has no JetStream"}
@@ -146,9 +146,9 @@ func Next(want *meta.Listing, have *Local) Step {
 }
 
 // nextForMissing is Next for a stream that is assigned to this server and not open.
-func nextForMissing(want *meta.Listing, have *Local) Step {
+func nextForMissing(want *meta.Assignment, have *Local) Step {
 	switch {
-	case have.Migrated && (want.Group == "" || want.Holder == have.Server):
+	case have.Migrated && (want.Group == "" || want.BootstrapServer == have.Server):
 		return Step{} // jetstream/internal/migrate opens it
 	case have.Migrated:
 		return Step{QuarantineMigrated, "a replica of a former cluster is in its place"}
@@ -160,7 +160,7 @@ func nextForMissing(want *meta.Listing, have *Local) Step {
 		return Step{Wait, "it is offline: " + have.Offline}
 	case want.Group != "":
 		return Step{Create, "its replica is missing"}
-	case want.Settings.Storage != api.MemoryStorage:
+	case want.StreamConfig.Storage != api.MemoryStorage:
 		return Step{Wait, "it is not on the disk: restore the directory, or delete the stream"}
 	case !have.MetaCurrent: // it may have been deleted meanwhile
 		return Step{Wait, "it was in memory, and cannot be created again without a meta leader"}
@@ -169,20 +169,20 @@ func nextForMissing(want *meta.Listing, have *Local) Step {
 }
 
 // nextForUnreplicated is Next for an open stream that has no group.
-func nextForUnreplicated(want *meta.Listing, have *Local) Step {
+func nextForUnreplicated(want *meta.Assignment, have *Local) Step {
 	switch {
 	case have.ID != want.ID:
 		return Step{Wait, "another stream of its name is open"} // until the meta leader has refused that one
 	case want.Group == "":
 		return Step{}
-	case want.Holder == have.Server:
+	case want.BootstrapServer == have.Server:
 		return Step{Bootstrap, "its group does not exist yet"}
 	}
 	return Step{Wait, "it is open without a group, which another server bootstraps"}
 }
 
 // nextForReplica is Next for an open replica.
-func nextForReplica(want *meta.Listing, have *Local, assigned bool) Step {
+func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
 	r := have.Replica
 	switch {
 	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed: // its peers have lost their disks
@@ -198,7 +198,7 @@ func nextForReplica(want *meta.Listing, have *Local, assigned bool) Step {
 	case !slices.Equal(r.Members, want.Members):
 		return Step{SetMembers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:
-		return Step{GoOnAlone, "the server of its other replica was removed"}
+		return Step{ContinueAlone, "the server of its other replica was removed"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
 	}
@@ -206,17 +206,17 @@ func nextForReplica(want *meta.Listing, have *Local, assigned bool) Step {
 }
 
 // nextForLeader returns what is left to do for a group, which only its leader does.
-func nextForLeader(want *meta.Listing, have *Local) Step {
+func nextForLeader(want *meta.Assignment, have *Local) Step {
 	r := have.Replica
-	single := want.Settings.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})
+	single := want.StreamConfig.Replicas <= 1 && slices.Equal(want.Members, []string{have.Server})
 	switch {
 	case !r.Leads:
 		return Step{}
 	case single && r.Difference == "" && r.Alone >= dissolveDelay:
 		return Step{Dissolve, "it has one replica and still has a group"}
-	case len(want.Members) < want.Settings.Replicas:
-		return Step{Complete, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.Settings.Replicas)}
-	case want.Former != nil && want.Holder != "":
+	case len(want.Members) < want.StreamConfig.Replicas:
+		return Step{Complete, fmt.Sprintf("only %d of its %d replicas are assigned: no other server can take one", len(want.Members), want.StreamConfig.Replicas)}
+	case want.Migrated != nil && want.BootstrapServer != "":
 		return Step{Complete, "no second replica has all that was migrated"}
 	case r.Difference != "":
 		return Step{Wait, r.Difference}

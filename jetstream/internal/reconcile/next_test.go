@@ -10,15 +10,15 @@ import (
 )
 
 // assign returns the assignment of the stream with the ID "id". N2 bootstraps its group, if it has one.
-func assign(group string, replicas int, servers []string, with ...func(l *meta.Listing)) *meta.Listing {
-	l := &meta.Listing{Stream: &meta.Stream{ID: "id", Group: group, Members: servers}, Settings: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage}}
+func assign(group string, replicas int, servers []string, with ...func(a *meta.Assignment)) *meta.Assignment {
+	a := &meta.Assignment{Record: &meta.Record{ID: "id", Group: group, Members: servers}, StreamConfig: &api.StreamConfig{Replicas: replicas, Storage: api.FileStorage}}
 	if group != "" {
-		l.Holder = "N2"
+		a.BootstrapServer = "N2"
 	}
 	for _, f := range with {
-		f(l)
+		f(a)
 	}
-	return l
+	return a
 }
 
 // Each row is seen from the server N1.
@@ -26,12 +26,12 @@ func TestNext(t *testing.T) {
 	var (
 		here, other = []string{"N1"}, []string{"N2"}
 		all, others = []string{"N1", "N2", "N3"}, []string{"N2", "N3", "N4"}
-		bootstraps  = func(l *meta.Listing) { l.Holder = "N1" }
-		inMemory    = func(l *meta.Listing) { l.Settings.Storage = api.MemoryStorage }
-		replaces    = func(l *meta.Listing) { l.Replaces = "old" }
-		dissolved   = func(l *meta.Listing) { l.Dissolved = []string{"former"} }
-		migrated    = func(l *meta.Listing) { l.Former = new(layout.Former) }
-		deleted     = &meta.Listing{Stream: &meta.Stream{ID: "id", Members: all}}
+		bootstraps  = func(a *meta.Assignment) { a.BootstrapServer = "N1" }
+		inMemory    = func(a *meta.Assignment) { a.StreamConfig.Storage = api.MemoryStorage }
+		replaces    = func(a *meta.Assignment) { a.Replaces = "old" }
+		dissolved   = func(a *meta.Assignment) { a.Dissolved = []string{"former"} }
+		migrated    = func(a *meta.Assignment) { a.Migrated = new(layout.Migrated) }
+		deleted     = &meta.Assignment{Record: &meta.Record{ID: "id", Members: all}}
 		r1, r3      = assign("", 1, here), assign("G", 3, all)
 		nothing     = Local{Account: true}
 		open        = func(id string) Local { return Local{Account: true, ID: id} }
@@ -40,7 +40,7 @@ func TestNext(t *testing.T) {
 	)
 	for _, c := range []struct {
 		name string
-		want *meta.Listing
+		want *meta.Assignment
 		have Local
 		next Action
 	}{
@@ -49,7 +49,7 @@ func TestNext(t *testing.T) {
 		{"left of a create", r3, Local{Account: true, Unconfirmed: true}, Wait},
 		{"and there is a meta leader", nil, Local{Account: true, Unconfirmed: true, MetaCurrent: true}, Settle},
 		{"its create was given up", r1, Local{Account: true, Withdrawn: true}, Unassign},
-		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), GoOnAlone},
+		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
 		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
 		{"deleted, and quarantined", deleted, Local{Remains: true}, DeleteRemains},

@@ -20,10 +20,10 @@ func TestCopyThatDiffersIsReplaced(t *testing.T) {
 				x.start(i)
 			}
 			var replaced [3]bool
-			for i, m := range x.members {
-				m.opt.Ended = func() { replaced[i] = true }
+			for i, rep := range x.members {
+				rep.opt.Ended = func() { replaced[i] = true }
 			}
-			if err := x.members[0].Found(); err != nil {
+			if err := x.members[0].Bootstrap(); err != nil {
 				t.Fatal(err)
 			}
 			x.members[0].Want([]string{"N0", "N1", "N2"})
@@ -35,13 +35,13 @@ func TestCopyThatDiffersIsReplaced(t *testing.T) {
 			}
 			<-time.After(10 * time.Second) // all copies are there
 			compare := func() {
-				for _, m := range x.members {
-					m.Compare()
+				for _, rep := range x.members {
+					rep.Compare()
 				}
 				for range 20 {
 					<-time.After(time.Second)
-					for _, m := range x.members {
-						m.Maintain()
+					for _, rep := range x.members {
+						rep.Maintain()
 					}
 				}
 			}

@@ -18,8 +18,8 @@ const (
 
 // erasures are those whose messages may still be in the journal.
 type erasures struct {
-	pending map[*Member]uint64 // the index of the entry that erases
-	next    time.Time          // of the next round
+	pending map[*Replica]uint64 // the index of the entry that erases
+	next    time.Time           // of the next round
 }
 
 // expungeIfDue runs a round when it is time. r.saving is held.
@@ -44,35 +44,35 @@ func (r *Registry) expungeNow() {
 // pending one is done: on a busy stream the newest entries can never be cut.
 func (r *Registry) expunge() (found bool) {
 	e := &r.erasures
-	maps.DeleteFunc(e.pending, func(m *Member, _ uint64) bool { return r.OfStream(m.Stream) != m })
-	for _, m := range r.All() {
-		index := e.pending[m]
+	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.OfStream(rep.Stream) != rep })
+	for _, rep := range r.All() {
+		index := e.pending[rep]
 		if index == 0 {
-			index = m.Stream.TakeErasure()
+			index = rep.Stream.TakeErasure()
 		}
 		if index == 0 {
 			continue
 		}
 		found = true
-		if m.expunge(index) {
-			delete(e.pending, m)
+		if rep.expunge(index) {
+			delete(e.pending, rep)
 			continue
 		}
 		if e.pending == nil {
-			e.pending = make(map[*Member]uint64)
+			e.pending = make(map[*Replica]uint64)
 		}
-		e.pending[m] = index
+		e.pending[rep] = index
 	}
 	return found
 }
 
 // expunge has the entries up to an index taken out of the journal, and reports whether it could. A
 // leader keeps them while a follower that it reaches lacks them.
-func (m *Member) expunge(index uint64) (done bool) {
-	if err := m.saveChanges(); err != nil {
-		m.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", m.Stream.Name, err)
+func (rep *Replica) expunge(index uint64) (done bool) {
+	if err := rep.saveChanges(); err != nil {
+		rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 		return false
 	}
-	_ = m.opt.Groups.Call(func() { done = m.group != nil && m.group.Expunge(index) }) // after the cut, which is queued
+	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.Expunge(index) }) // after the cut, which is queued
 	return done
 }

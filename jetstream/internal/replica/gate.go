@@ -14,13 +14,13 @@ import (
 // subscribe to the stream's subjects, so the successor may get a publish twice: from the former
 // leader, and directly. The second is its twin, which the gate drops.
 type gate struct {
-	mu    sync.Mutex // guards the fields below, and the mutable ones of relay
-	relay *relay     // nil while publishes pass
-	twins []*twins
+	mu         sync.Mutex  // guards the fields below, and the mutable ones of relay
+	forwarding *forwarding // nil while publishes pass
+	twins      []*twins
 }
 
-// relay is this copy's part in one orderly change of leader.
-type relay struct {
+// forwarding is this copy's part in one orderly change of leader.
+type forwarding struct {
 	id      uint64
 	gives   bool          // this copy is the leader, not the successor
 	settled chan struct{} // has an element once this copy has begun or ceased to lead, or stays
@@ -62,10 +62,10 @@ func (g *gate) divert(m catchup.Publish, again bool) bool {
 	if !again && slices.ContainsFunc(g.twins, func(t *twins) bool { return t.strike(&m) }) {
 		return true
 	}
-	if g.relay != nil {
-		g.relay.held.add(m)
+	if g.forwarding != nil {
+		g.forwarding.held.add(m)
 	}
-	return g.relay != nil
+	return g.forwarding != nil
 }
 
 // change runs f under the lock.
@@ -78,8 +78,8 @@ func (g *gate) change(f func()) {
 // noteSettled wakes the relay, if there is one, because it is decided who leads.
 func (g *gate) noteSettled() {
 	g.change(func() {
-		if g.relay != nil {
-			signal(g.relay.settled)
+		if g.forwarding != nil {
+			signal(g.forwarding.settled)
 		}
 	})
 }

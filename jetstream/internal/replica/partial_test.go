@@ -16,7 +16,7 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		for i := range x.sites {
 			x.start(i)
 		}
-		if err := x.members[0].Found(); err != nil {
+		if err := x.members[0].Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
 		x.members[0].Want([]string{"N0", "N1", "N2"})
@@ -32,8 +32,8 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		for n := 20; n < 40; n++ {
 			x.publish(fmt.Sprint("text ", n))
 		}
-		for _, m := range x.members[1:] { // so the log forgets how it came to this
-			if err := m.Save(); err != nil {
+		for _, rep := range x.members[1:] { // so the log forgets how it came to this
+			if err := rep.Save(); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // proposer is the group as the stream's goroutine uses it.
-type proposer struct{ *Member }
+type proposer struct{ *Replica }
 
 // Propose implements entry.Proposer.
 func (p proposer) Propose(entry func(index uint64) []byte) error {
@@ -21,10 +21,10 @@ func (p proposer) Propose(entry func(index uint64) []byte) error {
 	})
 }
 
-// ConfirmLead implements entry.Proposer.
-func (p proposer) ConfirmLead() (question uint64) {
+// ReadIndex implements entry.Proposer.
+func (p proposer) ReadIndex() (question uint64) {
 	err := p.runAsLeader(func() (err error) {
-		question, err = p.group.ConfirmLead()
+		question, err = p.group.ReadIndex()
 		return err
 	})
 	if err != nil {

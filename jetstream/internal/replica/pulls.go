@@ -45,10 +45,10 @@ type pulls struct {
 }
 
 // watchPulls has the stream's consumers report their pulls.
-func (m *Member) watchPulls() {
-	m.pulls.timer = time.AfterFunc(time.Hour, func() { m.Stream.Env.Broker.Go("stream's pulls", m.lookAtPulls) })
-	m.pulls.timer.Stop()
-	m.copy.WatchPulls(m.pulls.noteChange)
+func (rep *Replica) watchPulls() {
+	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.lookAtPulls) })
+	rep.pulls.timer.Stop()
+	rep.machine.WatchPulls(rep.pulls.noteChange)
 }
 
 // noteChange arranges for a look. For a busy consumer it only reads a flag.
@@ -72,25 +72,25 @@ func (p *pulls) isDue() bool {
 }
 
 // remindOfPulls arranges for a look if a reminder is due.
-func (m *Member) remindOfPulls() {
-	if m.pulls.isDue() {
-		m.pulls.noteChange()
+func (rep *Replica) remindOfPulls() {
+	if rep.pulls.isDue() {
+		rep.pulls.noteChange()
 	}
 }
 
 // lookAtPulls tells the followers which pulls wait, unless they know.
-func (m *Member) lookAtPulls() {
-	p := &m.pulls
+func (rep *Replica) lookAtPulls() {
+	p := &rep.pulls
 	now, size := catchup.Pulls{Term: p.told.Term}, 0 // a former leader has ended its pulls
-	m.awaitTurn(func() {
-		now.Term = max(now.Term, m.lead)
-		p.changed.Store(m.copy.EachLongPull(func(reply []byte) {
+	rep.awaitTurn(func() {
+		now.Term = max(now.Term, rep.lead)
+		p.changed.Store(rep.machine.EachLongPull(func(reply []byte) {
 			if size += len(reply); size <= maxPullBytes && len(now.Replies) < maxPulls {
 				now.Replies = append(now.Replies, reply)
 			}
 		}))
 	})
-	if m.hasQuit() {
+	if rep.hasQuit() {
 		return
 	}
 	slices.SortFunc(now.Replies, bytes.Compare)
@@ -100,7 +100,7 @@ func (m *Member) lookAtPulls() {
 		if p.toldAt.Store(nil); len(now.Replies) > 0 {
 			p.toldAt.Store(new(time.Now()))
 		}
-		m.askAboutPulls(&now, func([][]byte) {})
+		rep.askAboutPulls(&now, func([][]byte) {})
 	}
 	if p.looking.Store(false); p.changed.Load() {
 		p.scheduleLook()
@@ -108,15 +108,15 @@ func (m *Member) lookAtPulls() {
 }
 
 // askAboutPulls asks all other copies that can be reached at once, and calls answered with each answer.
-func (m *Member) askAboutPulls(q *catchup.Pulls, answered func(replies [][]byte)) {
+func (rep *Replica) askAboutPulls(q *catchup.Pulls, answered func(replies [][]byte)) {
 	var asking group.Group
-	for _, c := range m.Copies() {
+	for _, c := range rep.Progress() {
 		if c.Gone {
 			continue
 		}
 		asking.Go("ask about pulls", func() {
-			var a catchup.Answer
-			if m.opt.Ask(c.Server, &catchup.Question{Group: m.opt.Group, Pulls: q}, &a) == nil {
+			var a catchup.Response
+			if rep.opt.Ask(c.Server, &catchup.Request{Group: rep.opt.Group, Pulls: q}, &a) == nil {
 				answered(a.Replies)
 			}
 		})
@@ -140,8 +140,8 @@ func (p *pulls) answer(q *catchup.Pulls) (former [][]byte) {
 // endFormerPulls tells the pulls that waited on the leader before to ask again, unless that one has
 // handed over and told them itself. It asks the other copies too, since this one may have restarted.
 // It runs on the stream's goroutine, once the consumers take pulls.
-func (m *Member) endFormerPulls(term uint64) {
-	s, orderly := m.Stream, m.gate.isTakingOver()
+func (rep *Replica) endFormerPulls(term uint64) {
+	s, orderly := rep.Stream, rep.gate.isTakingOver()
 	ended := make(map[string]bool)
 	end := func(replies [][]byte) {
 		for _, reply := range replies {
@@ -152,9 +152,9 @@ func (m *Member) endFormerPulls(term uint64) {
 		}
 	}
 	q := &catchup.Pulls{Term: term, Collect: true}
-	end(m.pulls.answer(q))
+	end(rep.pulls.answer(q))
 	s.Env.Broker.Go("stream's pulls", func() {
-		m.askAboutPulls(q, func(replies [][]byte) {
+		rep.askAboutPulls(q, func(replies [][]byte) {
 			if len(replies) > 0 {
 				s.RunBetweenTurns(false, func() { end(replies) })
 			}
@@ -163,9 +163,9 @@ func (m *Member) endFormerPulls(term uint64) {
 }
 
 // hasQuit reports whether the stream is to end.
-func (m *Member) hasQuit() bool {
+func (rep *Replica) hasQuit() bool {
 	select {
-	case <-m.Stream.Quit():
+	case <-rep.Stream.Quit():
 		return true
 	default:
 		return false

@@ -30,7 +30,7 @@ func withTrio(t *testing.T, story func(t *testing.T, x *trio)) {
 }
 
 // watchQuestions sets trio.asked.
-func (x *trio) watchQuestions(f func(server string, q *catchup.Question) bool) { x.asked.Store(&f) }
+func (x *trio) watchQuestions(f func(server string, q *catchup.Request) bool) { x.asked.Store(&f) }
 
 // countEnded counts how often the second and the third server tell a pull of the subject that the leader has
 // changed. What the first one says is not heard, as if it were killed.
@@ -58,7 +58,7 @@ const pullSubject = api.Prefix + api.PullPrefix + "S.PULL"
 func TestNextLeaderEndsWaitingPulls(t *testing.T) {
 	for _, deaf := range []string{"nobody", "N1", "N2"} {
 		withTrio(t, func(t *testing.T, x *trio) {
-			x.watchQuestions(func(server string, q *catchup.Question) bool {
+			x.watchQuestions(func(server string, q *catchup.Request) bool {
 				return server != deaf || q.Pulls == nil || q.Pulls.Collect
 			})
 			x.addReader("PULL", true)
@@ -80,7 +80,7 @@ func TestFollowersAreRemindedOfPulls(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addReader("PULL", true)
 		waits := x.countEnded("waits")
-		x.watchQuestions(func(string, *catchup.Question) bool { return false })
+		x.watchQuestions(func(string, *catchup.Request) bool { return false })
 		x.send(0, pullSubject, "waits", `{"batch":1}`)
 		<-time.After(remindInterval + time.Second)
 		x.asked.Store(nil)
@@ -100,7 +100,7 @@ func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
 		waits := x.countEnded("waits")
 		x.send(0, pullSubject, "waits", `{"batch":1}`)
 		<-time.After(time.Second)
-		if err := x.members[0].HandOver("N1"); err != nil {
+		if err := x.members[0].TransferLeadership("N1"); err != nil {
 			t.Fatal(err)
 		}
 		if <-time.After(10 * time.Second); waits.Load() != 0 {
@@ -114,7 +114,7 @@ func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
 func TestPullsCostLittle(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		var most atomic.Int64
-		x.watchQuestions(func(_ string, q *catchup.Question) bool {
+		x.watchQuestions(func(_ string, q *catchup.Request) bool {
 			if q.Pulls != nil {
 				most.Store(int64(len(q.Pulls.Replies)))
 			}

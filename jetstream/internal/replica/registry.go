@@ -25,47 +25,47 @@ type Registry struct {
 	erasures erasures
 
 	mu       sync.Mutex // guards the fields below
-	byGroup  map[string]*Member
-	byStream map[*stream.Stream]*Member
+	byGroup  map[string]*Replica
+	byStream map[*stream.Stream]*Replica
 }
 
 // Add adds a copy.
-func (r *Registry) Add(m *Member) {
+func (r *Registry) Add(rep *Replica) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byGroup == nil {
-		r.byGroup, r.byStream = make(map[string]*Member), make(map[*stream.Stream]*Member)
+		r.byGroup, r.byStream = make(map[string]*Replica), make(map[*stream.Stream]*Replica)
 	}
-	r.byGroup[m.Group()], r.byStream[m.Stream] = m, m
-	m.registry.Store(r)
+	r.byGroup[rep.Group()], r.byStream[rep.Stream] = rep, rep
+	rep.registry.Store(r)
 }
 
 // Remove removes a copy.
-func (r *Registry) Remove(m *Member) {
+func (r *Registry) Remove(rep *Replica) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.byGroup[m.Group()] == m {
-		delete(r.byGroup, m.Group())
+	if r.byGroup[rep.Group()] == rep {
+		delete(r.byGroup, rep.Group())
 	}
-	delete(r.byStream, m.Stream)
+	delete(r.byStream, rep.Stream)
 }
 
 // OfStream returns the Member of a stream, nil if the stream is not replicated.
-func (r *Registry) OfStream(s *stream.Stream) *Member {
+func (r *Registry) OfStream(s *stream.Stream) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byStream[s]
 }
 
 // OfGroup returns the copy that belongs to a group, nil if there is none.
-func (r *Registry) OfGroup(group string) *Member {
+func (r *Registry) OfGroup(group string) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byGroup[group]
 }
 
 // All returns all copies, in no order.
-func (r *Registry) All() []*Member {
+func (r *Registry) All() []*Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.byStream))
@@ -80,31 +80,31 @@ func (r *Registry) Count() int {
 
 // CountLed returns how many streams this server leads.
 func (r *Registry) CountLed() (n int) {
-	for _, m := range r.All() {
-		if m.Leadership().Leads {
+	for _, rep := range r.All() {
+		if rep.Leadership().Leads {
 			n++
 		}
 	}
 	return n
 }
 
-// handOverPatience is how long a server that shuts down waits for others to take over its streams.
-const handOverPatience = 2 * time.Second
+// transferTimeout is how long a server that shuts down waits for others to take over its streams.
+const transferTimeout = 2 * time.Second
 
-// HandOver prepares a shutdown: it transfers the leadership of all streams to other servers, and
+// TransferLeadership prepares a shutdown: it transfers the leadership of all streams to other servers, and
 // expunges erased messages from the journal.
-func (r *Registry) HandOver() {
+func (r *Registry) TransferLeadership() {
 	defer r.expungeNow()
-	for _, m := range r.All() {
-		if m.Leadership().Leads {
-			m.Resign() // where nobody can lead, the stream waits for this server
+	for _, rep := range r.All() {
+		if rep.Leadership().Leads {
+			rep.PrepareTransfer() // where nobody can lead, the stream waits for this server
 		}
 	}
-	deadline := time.Now().Add(handOverPatience)
-	for slices.ContainsFunc(r.All(), (*Member).isNeeded) && time.Now().Before(deadline) {
+	deadline := time.Now().Add(transferTimeout)
+	for slices.ContainsFunc(r.All(), (*Replica).isNeeded) && time.Now().Before(deadline) {
 		<-time.After(raft.TickInterval / 10)
 	}
 }
 
 // isNeeded reports whether this copy leads, or has publishes to pass on to its successor.
-func (m *Member) isNeeded() bool { return m.Leadership().Leads || m.givers.Load() > 0 }
+func (rep *Replica) isNeeded() bool { return rep.Leadership().Leads || rep.givers.Load() > 0 }

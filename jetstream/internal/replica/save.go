@@ -37,12 +37,12 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 			return
 		}
 		last = began
-		for _, m := range r.All() {
+		for _, rep := range r.All() {
 			if due {
-				m.Compare()
+				rep.Compare()
 			}
-			if err := m.saveChanges(); err != nil {
-				m.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", m.Stream.Name, err)
+			if err := rep.saveChanges(); err != nil {
+				rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 			}
 		}
 		r.unsaved.Store(r.countUnsaved())
@@ -56,51 +56,51 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 func (r *Registry) countUnsaved() (n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, m := range r.byStream {
-		n += m.unsaved.Load()
+	for _, rep := range r.byStream {
+		n += rep.unsaved.Load()
 	}
 	return n
 }
 
 // noteUnsaved counts bytes that the copy has got.
-func (m *Member) noteUnsaved(size int) {
-	m.unsaved.Add(int64(size))
-	if r := m.registry.Load(); r != nil {
+func (rep *Replica) noteUnsaved(size int) {
+	rep.unsaved.Add(int64(size))
+	if r := rep.registry.Load(); r != nil {
 		r.unsaved.Add(int64(size))
 	}
 }
 
 // saveChanges is Save, but leaves the disk alone if the copy has not changed.
-func (m *Member) saveChanges() error {
-	if m.unsaved.Load() == 0 && m.saved.Load() == m.copy.Applied() {
-		m.cutLog() // it may have been kept for a copy that was behind
+func (rep *Replica) saveChanges() error {
+	if rep.unsaved.Load() == 0 && rep.saved.Load() == rep.machine.Applied() {
+		rep.compactLog() // it may have been kept for a copy that was behind
 		return nil
 	}
-	return m.Save()
+	return rep.Save()
 }
 
 // Save puts the copy on disk, so that the log of the group can forget what is in it.
-func (m *Member) Save() error {
-	size := m.unsaved.Load()
+func (rep *Replica) Save() error {
+	size := rep.unsaved.Load()
 	var mark stream.Mark
-	if err := m.Stream.Inspect(func() { mark = m.copy.Mark() }); err != nil {
+	if err := rep.Stream.Inspect(func() { mark = rep.machine.Mark() }); err != nil {
 		return err
 	}
-	if err := m.copy.Save(&mark); err != nil {
+	if err := rep.machine.Save(&mark); err != nil {
 		return err
 	}
-	m.unsaved.Add(-size)
-	m.saved.Store(mark.Index)
-	m.cutLog()
+	rep.unsaved.Add(-size)
+	rep.saved.Store(mark.Index)
+	rep.compactLog()
 	return nil
 }
 
-// cutLog lets the log of the group forget what is saved.
-func (m *Member) cutLog() {
-	index := m.saved.Load()
-	m.opt.Groups.Enqueue(func() {
-		if m.group != nil {
-			_ = m.group.Synced(index) // an error has ended the group
+// compactLog lets the log of the group forget what is saved.
+func (rep *Replica) compactLog() {
+	index := rep.saved.Load()
+	rep.opt.Groups.Enqueue(func() {
+		if rep.group != nil {
+			_ = rep.group.Synced(index) // an error has ended the group
 		}
 	})
 }

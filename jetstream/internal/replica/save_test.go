@@ -16,11 +16,11 @@ func TestCopiesAreSavedEarly(t *testing.T) {
 		stop := make(chan struct{})
 		var saver sync.WaitGroup
 		saver.Go(func() { x.copies[0].SaveAll(stop) })
-		m := x.members[0]
+		rep := x.members[0]
 		isSavedAfter := func(text string) bool {
 			x.publish(text)
 			<-time.After(time.Second)
-			return m.saved.Load() == m.copy.Applied()
+			return rep.saved.Load() == rep.machine.Applied()
 		}
 		if isSavedAfter("first") {
 			t.Error("one message has the copy saved")
@@ -30,7 +30,7 @@ func TestCopiesAreSavedEarly(t *testing.T) {
 			b.client.PublishAs(b.account, []byte("s.x"), nil, nil, nil, large)
 			x.publish(fmt.Sprint("behind large one ", i))
 		}
-		if <-time.After(time.Second); m.saved.Load() != m.copy.Applied() {
+		if <-time.After(time.Second); rep.saved.Load() != rep.machine.Applied() {
 			t.Error("the copy is not saved after many bytes")
 		}
 		if isSavedAfter("one more") {

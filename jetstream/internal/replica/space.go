@@ -14,27 +14,29 @@ import (
 // come first. [J-70]
 
 // hasSpace reports whether the disk has space for messages of some bytes.
-func (m *Member) hasSpace(size int) bool { return m.opt.HasSpace == nil || m.opt.HasSpace(size) }
+func (rep *Replica) hasSpace(size int) bool { return rep.opt.HasSpace == nil || rep.opt.HasSpace(size) }
 
 // Accepts implements quorum.Limiter.
-func (m *Member) Accepts(text []byte) bool {
-	if m.hasSpace(len(text)) {
+func (rep *Replica) Accepts(text []byte) bool {
+	if rep.hasSpace(len(text)) {
 		return true
 	}
-	_, changes, err := stream.Parse(text)
+	_, changes, err := stream.ParseEntry(text)
 	return err != nil || !format.HasMessages(changes) // Redo reports a malformed entry
 }
 
 // IsFull implements quorum.Limiter.
-func (m *Member) IsFull(server string) bool { return m.opt.IsFull != nil && m.opt.IsFull(server) }
+func (rep *Replica) IsFull(server string) bool {
+	return rep.opt.IsFull != nil && rep.opt.IsFull(server)
+}
 
 // installPart installs a part of a snapshot on the stream's goroutine. Without space for its messages the
 // transfer begins again, and so learns of later removals.
-func (m *Member) installPart(index uint64, part []byte, first bool) ([]byte, error) {
-	if !first && m.copy.ExpectsMessages() && !m.hasSpace(len(part)/2) { // it bypasses the journal
+func (rep *Replica) installPart(index uint64, part []byte, first bool) ([]byte, error) {
+	if !first && rep.machine.ExpectsMessages() && !rep.hasSpace(len(part)/2) { // it bypasses the journal
 		return nil, store.ErrFull
 	}
-	return m.copy.Install(index, part, first)
+	return rep.machine.InstallSnapshot(index, part, first)
 }
 
 const (
@@ -56,22 +58,22 @@ type stall struct {
 // YieldIfStalled closes a leader whose entries are not committed, since no purge could pass them. The
 // others then elect a leader without those entries. It is called each second while most replicas are on
 // full disks.
-func (m *Member) YieldIfStalled() {
-	m.opt.Groups.Enqueue(func() {
-		if m.group == nil {
+func (rep *Replica) YieldIfStalled() {
+	rep.opt.Groups.Enqueue(func() {
+		if rep.group == nil {
 			return
 		}
-		st, timeout := m.group.Status(), stallTimeout
-		if m.term == 0 {
+		st, timeout := rep.group.Status(), stallTimeout
+		if rep.term == 0 {
 			timeout = electedStallTimeout
 		}
 		switch {
 		case st.State != "LEADER" || st.Committed == st.Last.Index:
-			m.stall = stall{}
-		case m.stall.since.IsZero() || m.stall.index != st.Committed:
-			m.stall = stall{st.Committed, time.Now()}
-		case time.Since(m.stall.since) > timeout:
-			m.closeFailed(errStalled)
+			rep.stall = stall{}
+		case rep.stall.since.IsZero() || rep.stall.index != st.Committed:
+			rep.stall = stall{st.Committed, time.Now()}
+		case time.Since(rep.stall.since) > timeout:
+			rep.closeFailed(errStalled)
 		}
 	})
 }

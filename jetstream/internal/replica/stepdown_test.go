@@ -102,7 +102,7 @@ func TestConsumersGoOnThroughStepDowns(t *testing.T) {
 				r.expect(leader, open)
 			}
 			synctest.Wait()
-			if err := x.members[leader].HandOver(fmt.Sprint("N", next)); err != nil {
+			if err := x.members[leader].TransferLeadership(fmt.Sprint("N", next)); err != nil {
 				t.Fatal(err)
 			}
 			if !x.members[next].AwaitLeader(time.Second) {

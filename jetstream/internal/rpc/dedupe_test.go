@@ -5,7 +5,7 @@ import "testing"
 // A call is admitted once, however it comes again. A client that uses one inbox for all its calls
 // is always answered. [JC-23]
 func TestCallsAreAdmittedOnce(t *testing.T) {
-	var h Dedupe
+	var d Dedupe
 	for _, c := range []struct {
 		what, reply, stream string
 		again, want         bool
@@ -19,7 +19,7 @@ func TestCallsAreAdmittedOnce(t *testing.T) {
 		{"its next call", "inbox", "S", false, true},
 		{"that call, held elsewhere", "inbox", "S", true, false},
 	} {
-		if got := h.Admit(c.reply, c.stream, c.again); got != c.want {
+		if got := d.Admit(c.reply, c.stream, c.again); got != c.want {
 			t.Errorf("%s (%s): admitted %v, want %v", c.what, c.reply, got, c.want)
 		}
 	}

@@ -34,9 +34,9 @@ const (
 	// Use is the subject for what accounts have stored on a server.
 	Use = prefix + "USE"
 
-	groups  = ".GROUPS"
-	calls   = ".CALL"
-	answers = ".ANSWER"
+	groups    = ".GROUPS"
+	requests  = ".CALL"
+	responses = ".ANSWER"
 )
 
 const (
@@ -56,8 +56,8 @@ type Options struct {
 	Server string // the name of this server
 	Broker *core.Broker
 	System *core.Account
-	// Answer handles another server's call. Its result is sent as JSON.
-	Answer func(p *core.Publisher, c *Request) (any, *api.Error)
+	// Serve handles another server's call. Its result is sent as JSON.
+	Serve func(p *core.Publisher, c *Request) (any, *api.Error)
 }
 
 // Endpoint exchanges messages with the other servers. Its methods may be called by any goroutine.
@@ -121,7 +121,7 @@ type Groups interface {
 
 // Open subscribes to the other servers' messages: all is called with those sent to All, and use
 // with those sent to Use.
-func (p *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
+func (ep *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
 	alone := func(handle func([]byte) error) func(*core.Publisher, []byte) error {
 		return func(_ *core.Publisher, b []byte) error { return handle(b) }
 	}
@@ -131,56 +131,56 @@ func (p *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
 	}{
 		{All, alone(all)},
 		{Use, alone(use)},
-		{subjectOf(p.opt.Server, groups), func(from *core.Publisher, b []byte) error { return g.Receive(b, from.DeferWork(g)) }},
-		{subjectOf(p.opt.Server, calls), alone(p.receiveCall)},
-		{subjectOf(p.opt.Server, answers), alone(p.receiveAnswer)},
+		{subjectOf(ep.opt.Server, groups), func(from *core.Publisher, b []byte) error { return g.Receive(b, from.DeferWork(g)) }},
+		{subjectOf(ep.opt.Server, requests), alone(ep.receiveRequest)},
+		{subjectOf(ep.opt.Server, responses), alone(ep.receiveResponse)},
 	} {
-		if err := p.subscribe(x.subject, x.handle); err != nil {
+		if err := ep.subscribe(x.subject, x.handle); err != nil {
 			return err
 		}
 	}
-	p.workers.Go("jetstream send", p.sendAll)
+	ep.workers.Go("jetstream send", ep.sendAll)
 	for range workers {
-		p.workers.Go("jetstream peers", p.answerCalls)
+		ep.workers.Go("jetstream peers", ep.serveRequests)
 	}
 	return nil
 }
 
 // Close unsubscribes, sends what is in the outbox, and stops the goroutines.
-func (p *Endpoint) Close() {
-	for _, sub := range p.subs {
-		p.opt.System.Unhandle(sub)
+func (ep *Endpoint) Close() {
+	for _, sub := range ep.subs {
+		ep.opt.System.Unhandle(sub)
 	}
-	close(p.stop)
-	p.outbox.Close()
-	p.workers.Wait()
+	close(ep.stop)
+	ep.outbox.Close()
+	ep.workers.Wait()
 }
 
 // subscribe passes what other servers send to a subject to handle.
-func (p *Endpoint) subscribe(subject string, handle func(from *core.Publisher, payload []byte) error) error {
-	sub, err := p.opt.System.Handle(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+func (ep *Endpoint) subscribe(subject string, handle func(from *core.Publisher, payload []byte) error) error {
+	sub, err := ep.opt.System.Handle(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if !m.From.IsLink() { // this server's own announcement
 			return true
 		}
 		if err := handle(from, bytes.Clone(m.Payload())); err != nil {
-			p.opt.Broker.Log().Debugf("JetStream: message on %s: %v", m.Subject, err)
+			ep.opt.Broker.Log().Debugf("JetStream: message on %s: %v", m.Subject, err)
 		}
 		return true
 	})
 	if err == nil {
-		p.subs = append(p.subs, sub)
+		ep.subs = append(ep.subs, sub)
 	}
 	return err
 }
 
 // sendAll sends the messages in the outbox, in order.
-func (p *Endpoint) sendAll() {
-	pub := p.opt.Broker.NewPublisher(core.KindJetStream)
+func (ep *Endpoint) sendAll() {
+	pub := ep.opt.Broker.NewPublisher(core.KindJetStream)
 	var batch []outgoing
-	for range p.outbox.Ready() {
-		batch = p.outbox.PopAll(batch)
+	for range ep.outbox.Ready() {
+		batch = ep.outbox.PopAll(batch)
 		for _, o := range batch {
-			pub.PublishFor(core.IntentServer, p.opt.System, []byte(o.subject), nil, nil, o.payload)
+			pub.PublishFor(core.IntentServer, ep.opt.System, []byte(o.subject), nil, nil, o.payload)
 		}
 		pub.EndBatch()
 	}
@@ -188,46 +188,46 @@ func (p *Endpoint) sendAll() {
 
 // SendGroups sends a message of this server's groups to another server's, at once: a publish waits
 // for it. One goroutine at a time may call it.
-func (p *Endpoint) SendGroups(server string, message []byte) {
-	p.groupPublisher.PublishFor(core.IntentServer, p.opt.System, []byte(subjectOf(server, groups)), nil, nil, message)
-	p.groupPublisher.EndBatch()
+func (ep *Endpoint) SendGroups(server string, message []byte) {
+	ep.groupPublisher.PublishFor(core.IntentServer, ep.opt.System, []byte(subjectOf(server, groups)), nil, nil, message)
+	ep.groupPublisher.EndBatch()
 }
 
 // Send sends a message to a subject that all servers hear.
-func (p *Endpoint) Send(subject string, message []byte) { p.outbox.Push(outgoing{subject, message}) }
+func (ep *Endpoint) Send(subject string, message []byte) { ep.outbox.Push(outgoing{subject, message}) }
 
 // Publish sends something as JSON.
-func (p *Endpoint) Publish(subject string, body any) {
+func (ep *Endpoint) Publish(subject string, body any) {
 	text, err := json.Marshal(body)
 	if err != nil {
-		p.opt.Broker.Log().Errorf("JetStream: message to another server: %v", err)
+		ep.opt.Broker.Log().Errorf("JetStream: message to another server: %v", err)
 		return
 	}
-	p.Send(subject, text)
+	ep.Send(subject, text)
 }
 
 // ErrNoResponse means that another server did not answer in time.
 var ErrNoResponse = errors.New("the other server does not answer")
 
-// Ask sends a call to another server and waits for the answer, which is decoded into a unless a is
+// Call sends a call to another server and waits for the answer, which is decoded into a unless a is
 // nil. It gives up early when vain, which may be nil, returns true.
-func (p *Endpoint) Ask(server, what string, q, a any, vain func() bool) error {
+func (ep *Endpoint) Call(server, what string, q, a any, vain func() bool) error {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return err
 	}
 	answered := make(chan *response, 1)
-	p.mu.Lock()
-	p.last++
-	id := p.last
-	p.waiting[id] = answered
-	p.mu.Unlock()
+	ep.mu.Lock()
+	ep.last++
+	id := ep.last
+	ep.waiting[id] = answered
+	ep.mu.Unlock()
 	defer func() {
-		p.mu.Lock()
-		delete(p.waiting, id)
-		p.mu.Unlock()
+		ep.mu.Lock()
+		delete(ep.waiting, id)
+		ep.mu.Unlock()
 	}()
-	p.Publish(subjectOf(server, calls), &Request{From: p.opt.Server, ID: id, What: what, Body: body})
+	ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, ID: id, What: what, Body: body})
 	tick := time.NewTicker(vainInterval)
 	defer tick.Stop()
 	for deadline := time.Now().Add(Timeout); ; {
@@ -248,13 +248,13 @@ func (p *Endpoint) Ask(server, what string, q, a any, vain func() bool) error {
 	}
 }
 
-// AskAll asks servers at the same time.
-func (p *Endpoint) AskAll(servers []string, ask func(server string) error) {
+// CallAll asks servers at the same time.
+func (ep *Endpoint) CallAll(servers []string, ask func(server string) error) {
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
 			if err := ask(server); err != nil {
-				p.opt.Broker.Log().Debugf("JetStream: %v", err)
+				ep.opt.Broker.Log().Debugf("JetStream: %v", err)
 			}
 		})
 	}
@@ -262,56 +262,56 @@ func (p *Endpoint) AskAll(servers []string, ask func(server string) error) {
 }
 
 // Request sends a call to another server without waiting for an answer.
-func (p *Endpoint) Request(server, what string, q any) error {
+func (ep *Endpoint) Request(server, what string, q any) error {
 	body, err := json.Marshal(q)
 	if err == nil {
-		p.Publish(subjectOf(server, calls), &Request{From: p.opt.Server, What: what, Body: body})
+		ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, What: what, Body: body})
 	}
 	return err
 }
 
-func (p *Endpoint) receiveCall(b []byte) error {
+func (ep *Endpoint) receiveRequest(b []byte) error {
 	c := new(Request)
 	if err := json.Unmarshal(b, c); err != nil {
 		return err
 	}
 	select {
-	case p.inbox <- c:
+	case ep.inbox <- c:
 		return nil
 	default:
 		return errors.New("too many calls wait")
 	}
 }
 
-func (p *Endpoint) receiveAnswer(b []byte) error {
+func (ep *Endpoint) receiveResponse(b []byte) error {
 	a := new(response)
 	if err := json.Unmarshal(b, a); err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if w := p.waiting[a.ID]; w != nil {
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	if w := ep.waiting[a.ID]; w != nil {
 		w <- a // it has room for the one answer
-		delete(p.waiting, a.ID)
+		delete(ep.waiting, a.ID)
 	}
 	return nil
 }
 
-// answerCall answers one call. A panic fails this call only.
-func (p *Endpoint) answerCall(pub *core.Publisher, c *Request) (body any, err *api.Error) {
-	if failed := pub.Guard("another server's request", c.What, func() { body, err = p.opt.Answer(pub, c) }); failed != nil {
+// serveRequest answers one call. A panic fails this call only.
+func (ep *Endpoint) serveRequest(pub *core.Publisher, c *Request) (body any, err *api.Error) {
+	if failed := pub.Guard("another server's request", c.What, func() { body, err = ep.opt.Serve(pub, c) }); failed != nil {
 		return nil, api.ErrStreamGeneralError.With(failed)
 	}
 	return body, err
 }
 
-// answerCalls answers what other servers ask.
-func (p *Endpoint) answerCalls() {
-	pub := p.opt.Broker.NewPublisher(core.KindJetStream)
+// serveRequests answers what other servers ask.
+func (ep *Endpoint) serveRequests() {
+	pub := ep.opt.Broker.NewPublisher(core.KindJetStream)
 	for {
 		select {
-		case c := <-p.inbox:
-			body, err := p.answerCall(pub, c)
+		case c := <-ep.inbox:
+			body, err := ep.serveRequest(pub, c)
 			pub.EndBatch()
 			if c.ID == 0 {
 				continue
@@ -320,8 +320,8 @@ func (p *Endpoint) answerCalls() {
 			if a.Body, _ = json.Marshal(body); err != nil { // they always have a JSON form
 				a.Body = nil
 			}
-			p.Publish(subjectOf(c.From, answers), a)
-		case <-p.stop:
+			ep.Publish(subjectOf(c.From, responses), a)
+		case <-ep.stop:
 			return
 		}
 	}

@@ -12,8 +12,8 @@ import (
 func TestPanicFailsOneCall(t *testing.T) {
 	log := new(testutil.Log)
 	b := core.New(new(group.Group), log)
-	p := NewEndpoint(Options{Server: "N", Broker: b, System: b.Account("$SYS"), Answer: func(*core.Publisher, *Request) (any, *api.Error) { panic("planted") }})
-	_, err := p.answerCall(b.NewPublisher(core.KindJetStream), &Request{What: "serve"})
+	ep := NewEndpoint(Options{Server: "N", Broker: b, System: b.Account("$SYS"), Serve: func(*core.Publisher, *Request) (any, *api.Error) { panic("planted") }})
+	_, err := ep.serveRequest(b.NewPublisher(core.KindJetStream), &Request{What: "serve"})
 	if err == nil || err.Description != core.ErrInternal.Error() || !log.Has(`Panic in another server's request "serve": "planted"`) {
 		t.Errorf("the answer is %v, and the log:\n%s", err, log)
 	}

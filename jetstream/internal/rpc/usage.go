@@ -101,10 +101,10 @@ type StoredElsewhere struct {
 
 // Publish reports to the other servers what accounts have stored here, and forgets the reports of servers
 // that are not online: streams are purged, moved and deleted without them.
-func (x *StoredElsewhere) Publish(p *Endpoint, here map[string]Stored, online []string) {
+func (x *StoredElsewhere) Publish(ep *Endpoint, here map[string]Stored, online []string) {
 	if m := x.nextReport(here, online); m != nil {
-		m.From = p.opt.Server
-		p.Publish(Use, m)
+		m.From = ep.opt.Server
+		ep.Publish(Use, m)
 	}
 }
 
@@ -181,8 +181,8 @@ func (x *StoredElsewhere) OfAccount(account string, tier int) (sum Stored) {
 	return sum
 }
 
-// CallUsage asks a server for the Usage of an account, by its name.
-const CallUsage = "usage"
+// UsageMethod asks a server for the Usage of an account, by its name.
+const UsageMethod = "usage"
 
 // Usage is what a server holds for an account.
 type Usage struct {
@@ -194,12 +194,12 @@ type Usage struct {
 // UsageByTier is the usage of a whole account at index 0, and that of each tier behind it.
 type UsageByTier [api.MaxReplicas + 1]api.Usage
 
-// AskUsage adds up the bytes and consumers that servers hold for an account.
-func (p *Endpoint) AskUsage(servers []string, account string) (sums UsageByTier) {
+// RequestUsage adds up the bytes and consumers that servers hold for an account.
+func (ep *Endpoint) RequestUsage(servers []string, account string) (sums UsageByTier) {
 	var mu sync.Mutex
-	p.AskAll(servers, func(server string) error {
+	ep.CallAll(servers, func(server string) error {
 		var u Usage
-		err := p.Ask(server, CallUsage, account, &u, nil)
+		err := ep.Call(server, UsageMethod, account, &u, nil)
 		mu.Lock()
 		defer mu.Unlock()
 		for tier, x := range append([]api.Usage{u.Usage}, u.Tiers[:min(len(u.Tiers), api.MaxReplicas)]...) {

@@ -24,9 +24,9 @@ import (
 
 // absence is the state of that check.
 type absence struct {
-	call    originCall // awaits its answer
-	seq     uint64     // what the copy had then
-	pending uint64     // messages behind it that the origin had
+	call    originRequest // awaits its answer
+	seq     uint64        // what the copy had then
+	pending uint64        // messages behind it that the origin had
 }
 
 const (
@@ -54,82 +54,82 @@ type originStream struct {
 }
 
 // lookForPurged asks what became of the origin while nothing was copied.
-func (o *Origin) lookForPurged(pending uint64) {
-	c := o.stream.Config()
-	if !c.AllowRollup || c.SubjectTransform != nil || o.seq == 0 || o.env.Clock.Now()-o.copied < int64(shortestMarker) {
+func (src *Source) lookForPurged(pending uint64) {
+	c := src.stream.Config()
+	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || src.env.Clock.Now()-src.sourced < int64(shortestMarker) {
 		return
 	}
-	for _, m := range o.maps {
+	for _, m := range src.maps {
 		if m.to != nil {
 			return
 		}
 	}
-	if o.absence.call.sub == nil { // else an earlier question is still open
-		o.absence.seq, o.absence.pending = o.seq, pending
+	if src.absence.call.sub == nil { // else an earlier question is still open
+		src.absence.seq, src.absence.pending = src.seq, pending
 	}
-	o.askForSubjects("")
+	src.askForSubjects("")
 }
 
 // askForSubjects asks for the origin's state, with the subjects that a filter matches.
-func (o *Origin) askForSubjects(filter string) {
-	o.endAbsence()
+func (src *Source) askForSubjects(filter string) {
+	src.endAbsence()
 	var body []byte
 	if filter != "" {
 		body, _ = json.Marshal(&api.StreamInfoRequest{SubjectsFilter: filter}) // a text has a JSON form
 	}
 	id := nuid.Next()
-	sub, err := o.handleWith("$JSC.R."+id, id, true)
+	sub, err := src.handleWith("$JSC.R."+id, id, true)
 	if err != nil {
 		return // never: the subject is valid
 	}
-	o.absence.call = originCall{id, sub}
-	o.sendCall("STREAM.INFO."+o.source.Name, []byte("$JSC.R."+id), body)
+	src.absence.call = originRequest{id, sub}
+	src.sendRequest("STREAM.INFO."+src.config.Name, []byte("$JSC.R."+id), body)
 }
 
-func (o *Origin) endAbsence() {
-	if o.absence.call.sub != nil {
-		o.env.Account.Unhandle(o.absence.call.sub)
+func (src *Source) endAbsence() {
+	if src.absence.call.sub != nil {
+		src.env.Account.Unhandle(src.absence.call.sub)
 	}
-	o.absence.call = originCall{}
+	src.absence.call = originRequest{}
 }
 
 // compareSubjects handles the answer to askForSubjects.
-func (o *Origin) compareSubjects(body []byte) {
+func (src *Source) compareSubjects(body []byte) {
 	var is originStream
 	if err := json.Unmarshal(body, &is); err != nil {
 		return
 	}
-	o.endAbsence()
-	missed := is.State.LastSeq - min(o.absence.seq+o.absence.pending, is.State.LastSeq)
+	src.endAbsence()
+	missed := is.State.LastSeq - min(src.absence.seq+src.absence.pending, is.State.LastSeq)
 	c := &is.Config
 	if is.Error != nil || missed == 0 || c.Retention != api.LimitsRetention || !c.AllowRollup || !c.AllowMsgTTL {
 		return
 	}
 	if is.State.NumSubjects > 0 && is.State.Subjects == nil {
-		o.askForSubjects(">")
+		src.askForSubjects(">")
 		return
 	}
-	if gone, ok := o.findGone(&is); !ok {
-		o.env.Log.Warnf("JetStream stream '%s > %s': %q has too many subjects to find out what was purged there while it could not be reached",
-			o.env.Account.Name(), o.env.Stream, o.source.Name)
+	if gone, ok := src.findGone(&is); !ok {
+		src.env.Log.Warnf("JetStream stream '%s > %s': %q has too many subjects to find out what was purged there while it could not be reached",
+			src.env.Account.Name(), src.env.Stream, src.config.Name)
 	} else if len(gone) > 0 {
-		o.env.Log.Warnf("JetStream stream '%s > %s': subjects that only this copy has: %d, such as %q. %q has purged or lost them while it could not be reached. "+
+		src.env.Log.Warnf("JetStream stream '%s > %s': subjects that only this copy has: %d, such as %q. %q has purged or lost them while it could not be reached. "+
 			"If they are meant to go: nats stream purge %s --subject SUBJECT",
-			o.env.Account.Name(), o.env.Stream, len(gone), gone[0], o.source.Name, o.env.Stream)
+			src.env.Account.Name(), src.env.Stream, len(gone), gone[0], src.config.Name, src.env.Stream)
 	}
 }
 
 // findGone returns the subjects that only the copy has, and that no limit can have taken
 // from the origin. It reports false if there are too many to tell.
-func (o *Origin) findGone(is *originStream) (list []string, ok bool) {
+func (src *Source) findGone(is *originStream) (list []string, ok bool) {
 	if is.State.NumSubjects > len(is.State.Subjects) {
 		return nil, false
 	}
-	seqs, ok := o.env.Messages.LastSeqs(store.NewFilter(">"), 0, maxCompared)
+	seqs, ok := src.env.Messages.LastSeqs(store.NewFilter(">"), 0, maxCompared)
 	c := &is.Config
 	var rec store.Record
 	for _, seq := range seqs {
-		if err := o.env.Messages.Load(seq, &rec); err != nil {
+		if err := src.env.Messages.Load(seq, &rec); err != nil {
 			if !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) {
 				return nil, false
 			}
@@ -138,10 +138,10 @@ func (o *Origin) findGone(is *originStream) (list []string, ok bool) {
 		if _, there := is.State.Subjects[string(rec.Subject)]; there {
 			continue
 		}
-		at := o.originSeq(&rec)
+		at := src.originSeq(&rec)
 		switch {
-		case at == 0, at > o.absence.seq: // of somebody else, or newer than the answer
-		case c.MaxAge > 0 && (!o.mirror || rec.Time+int64(c.MaxAge) <= o.env.Clock.Now()): // a source does not know how old it was
+		case at == 0, at > src.absence.seq: // of somebody else, or newer than the answer
+		case c.MaxAge > 0 && (!src.mirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()): // a source does not know how old it was
 		case (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq:
 		case protocol.HeaderValue(rec.Header, "Nats-TTL") != nil:
 		default:
@@ -152,12 +152,12 @@ func (o *Origin) findGone(is *originStream) (list []string, ok bool) {
 }
 
 // originSeq returns the sequence that a message has in the origin, 0 if it is not from there.
-func (o *Origin) originSeq(rec *store.Record) uint64 {
-	if o.mirror {
+func (src *Source) originSeq(rec *store.Record) uint64 {
+	if src.mirror {
 		return rec.Seq
 	}
 	f := bytes.Split(protocol.HeaderValue(rec.Header, "Nats-Stream-Source"), []byte(" "))
-	if len(f) != 6 || string(f[0]) != o.source.Name || string(f[4]) != string(rec.Subject) || string(f[5]) != o.originHash() {
+	if len(f) != 6 || string(f[0]) != src.config.Name || string(f[4]) != string(rec.Subject) || string(f[5]) != src.originHash() {
 		return 0
 	}
 	seq, _ := strconv.ParseUint(string(f[1]), 10, 64) // 0 for what a client has written

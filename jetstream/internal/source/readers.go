@@ -30,7 +30,7 @@ type Readers struct {
 	mu      sync.Mutex // guards the fields below
 	loaded  bool
 	begun   bool           // all existing copies have registered their consumers
-	copies  map[string]int // how many use each consumer, by its key
+	users   map[string]int // how many use each consumer, by its key
 	list    []*reader      // the file's contents: to be deleted if no copy uses them
 	publish *core.Publisher
 }
@@ -51,13 +51,13 @@ type reader struct {
 	next   time.Time // to ask
 	wait   time.Duration
 	sub    *core.Subscription // to the answer of the last call, nil for none
-	answer chan *readerAnswer
+	answer chan *readerResponse
 	bound  int  // how often somebody else was found to use it
 	logged bool // the log says that it is still to be deleted
 }
 
-// readerAnswer is what is read of the answers to CONSUMER.INFO and CONSUMER.DELETE.
-type readerAnswer struct {
+// readerResponse is what is read of the answers to CONSUMER.INFO and CONSUMER.DELETE.
+type readerResponse struct {
 	Error     *api.Error `json:"error"`
 	Success   bool       `json:"success"`
 	PushBound bool       `json:"push_bound"`
@@ -74,7 +74,7 @@ const (
 
 // NewReaders returns the readers of an account's copies.
 func NewReaders(account *core.Account, b *core.Broker, file ReadersFile) *Readers {
-	return &Readers{account: account, log: b.Log(), file: file, publish: b.NewPublisher(core.KindJetStream), copies: make(map[string]int)}
+	return &Readers{account: account, log: b.Log(), file: file, publish: b.NewPublisher(core.KindJetStream), users: make(map[string]int)}
 }
 
 func (e *reader) key() string { return e.API + " " + e.Stream + " " + e.Name }
@@ -118,7 +118,7 @@ func (r *Readers) addUser(e *reader, onDisk bool) {
 	defer r.mu.Unlock()
 	r.loadLocked()
 	key := e.key()
-	r.copies[key]++
+	r.users[key]++
 	if i := r.indexLocked(key); i >= 0 && onDisk {
 		r.removeLocked(i)
 	}
@@ -133,7 +133,7 @@ func (r *Readers) scheduleDeletion(e *reader) {
 		return
 	}
 	if len(r.list) >= maxReaders {
-		if i := slices.IndexFunc(r.list, func(e *reader) bool { return r.copies[e.key()] == 0 }); i >= 0 {
+		if i := slices.IndexFunc(r.list, func(e *reader) bool { return r.users[e.key()] == 0 }); i >= 0 {
 			r.giveUpLocked(i, "there are too many")
 		}
 	}
@@ -146,10 +146,10 @@ func (r *Readers) removeUser(e *reader) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := e.key()
-	if r.copies[key]--; r.copies[key] > 0 {
+	if r.users[key]--; r.users[key] > 0 {
 		return false
 	}
-	delete(r.copies, key)
+	delete(r.users, key)
 	return true
 }
 
@@ -158,7 +158,7 @@ func (r *Readers) indexLocked(key string) int {
 }
 
 func (r *Readers) removeLocked(i int) {
-	r.endCall(r.list[i])
+	r.endRequest(r.list[i])
 	r.list = slices.Delete(r.list, i, i+1)
 	r.saveLocked()
 }
@@ -188,13 +188,13 @@ func (r *Readers) DeleteUnused() {
 	r.loadLocked()
 	for i := len(r.list) - 1; i >= 0; i-- {
 		e := r.list[i]
-		if r.copies[e.key()] > 0 {
-			r.endCall(e)
+		if r.users[e.key()] > 0 {
+			r.endRequest(e)
 			continue
 		}
 		select {
 		case a := <-e.answer:
-			r.handleAnswerLocked(i, a)
+			r.handleResponseLocked(i, a)
 		default:
 			r.checkReader(e)
 		}
@@ -202,10 +202,10 @@ func (r *Readers) DeleteUnused() {
 	r.publish.EndBatch()
 }
 
-// handleAnswerLocked acts on the answer about a consumer.
-func (r *Readers) handleAnswerLocked(i int, a *readerAnswer) {
+// handleResponseLocked acts on the answer about a consumer.
+func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 	e := r.list[i]
-	r.endCall(e)
+	r.endRequest(e)
 	missing := a.Error != nil && (errors.Is(a.Error, api.ErrConsumerNotFound) || errors.Is(a.Error, api.ErrStreamNotFound))
 	switch {
 	case a.Success, missing:
@@ -221,7 +221,7 @@ func (r *Readers) handleAnswerLocked(i int, a *readerAnswer) {
 			r.giveUpLocked(i, "somebody else reads by it")
 		}
 	default:
-		r.sendCall(e, "DELETE")
+		r.sendRequest(e, "DELETE")
 	}
 }
 
@@ -242,18 +242,18 @@ func (r *Readers) checkReader(e *reader) {
 		e.logged = true
 		r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is not needed any more and will be deleted when it can be reached", r.account.Name(), e.Name, e.Stream, e.API)
 	}
-	e.wait = min(max(2*e.wait, originRetry), originPatient)
+	e.wait = min(max(2*e.wait, originRetry), originTimeout)
 	e.next = now.Add(e.wait)
-	r.sendCall(e, "INFO")
+	r.sendRequest(e, "INFO")
 }
 
-// sendCall sends a call about a consumer. The next DeleteUnused picks up the answer, if any.
-func (r *Readers) sendCall(e *reader, what string) {
-	r.endCall(e)
+// sendRequest sends a call about a consumer. The next DeleteUnused picks up the answer, if any.
+func (r *Readers) sendRequest(e *reader, what string) {
+	r.endRequest(e)
 	reply := "$JSC.R." + nuid.Next()
-	answer := make(chan *readerAnswer, 1)
+	answer := make(chan *readerResponse, 1)
 	sub, err := r.account.HandleImporting(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		a := new(readerAnswer)
+		a := new(readerResponse)
 		if json.Unmarshal(m.Payload(), a) != nil {
 			return true
 		}
@@ -269,11 +269,11 @@ func (r *Readers) sendCall(e *reader, what string) {
 	e.sub, e.answer = sub, answer
 	to := apiSubject(r.account, e.API, "CONSUMER."+what+"."+e.Stream+"."+e.Name)
 	if !r.publish.PublishFor(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
-		r.endCall(e)
+		r.endRequest(e)
 	}
 }
 
-func (r *Readers) endCall(e *reader) {
+func (r *Readers) endRequest(e *reader) {
 	if e.sub != nil {
 		r.account.Unhandle(e.sub)
 	}
@@ -281,8 +281,8 @@ func (r *Readers) endCall(e *reader) {
 }
 
 // apiPrefix returns the subject prefix for calls to a source's server.
-func apiPrefix(src *api.StreamSource) string {
-	if x := src.External; x != nil && x.APIPrefix != "" {
+func apiPrefix(cfg *api.StreamSource) string {
+	if x := cfg.External; x != nil && x.APIPrefix != "" {
 		return x.APIPrefix
 	}
 	return strings.TrimSuffix(api.Prefix, ".")

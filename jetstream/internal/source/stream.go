@@ -20,7 +20,7 @@ type Stream interface {
 	// StoreSourced stores one as the stream's own. They report false if there is no room
 	// for it now.
 	StoreMirrored(m store.Record) bool
-	StoreSourced(from Copied, subj, header, payload []byte) bool
+	StoreSourced(from Sourced, subj, header, payload []byte) bool
 	// Skip makes an empty stream continue after a sequence.
 	Skip(seq uint64)
 
@@ -37,9 +37,9 @@ type Stream interface {
 	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
 	// ReceiveFrom queues a message from the origin for o.Handle, in the stream's next turn. shown is
 	// the message's subject.
-	ReceiveFrom(o *Origin, attempt string, answer bool, shown []byte, m *core.Msg) bool
-	// AnswerFor answers the direct gets of an origin's name.
-	AnswerFor(name string) ([]*core.Subscription, error)
+	ReceiveFrom(src *Source, attempt string, answer bool, shown []byte, m *core.Msg) bool
+	// ResponseFor answers the direct gets of an origin's name.
+	ResponseFor(name string) ([]*core.Subscription, error)
 }
 
 // Env is what the origins of one stream have in common. It is immutable.
@@ -58,12 +58,12 @@ type Env struct {
 // stream's turn.
 type Message struct {
 	Attempt                         string // which call or feed it belongs to
-	Answer                          bool   // to a call
+	Response                        bool   // to a call
 	Subject, Reply, Header, Payload []byte
 }
 
-// Copied is where a message of a source comes from.
-type Copied struct {
+// Sourced is where a message of a source comes from.
+type Sourced struct {
 	Source  string // the stream
 	Subject []byte // in it
 }

@@ -35,12 +35,12 @@ func (q *originQueue) push(m *incoming) {
 }
 
 // StoreWaiting stores what has waited, as far as there is room now.
-func (o *Origin) StoreWaiting() {
-	q := &o.waiting
+func (src *Source) StoreWaiting() {
+	q := &src.waiting
 	if !q.hasMessages() {
 		return
 	}
-	for q.hasMessages() && o.storeMessage(&q.messages[0]) {
+	for q.hasMessages() && src.storeMessage(&q.messages[0]) {
 		m := &q.messages[0]
 		q.bytes -= len(m.subject) + len(m.header) + len(m.payload)
 		*m = incoming{}
@@ -52,11 +52,11 @@ func (o *Origin) StoreWaiting() {
 	behind, confirm := q.behind, q.confirm
 	q.clear()
 	switch {
-	case behind && o.durable:
-		o.resetConsumer(0)
+	case behind && src.durable:
+		src.resetConsumer(0)
 	case behind:
-		o.Begin()
+		src.Begin()
 	case confirm != nil:
-		o.answerFlowControl(confirm)
+		src.answerFlowControl(confirm)
 	}
 }

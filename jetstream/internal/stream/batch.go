@@ -161,7 +161,7 @@ func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Err
 		return api.ErrAtomicPublishTooLargeBatch.With(limit), "large"
 	}
 	size := len(p.subject) + len(p.header) + len(p.payload)
-	if !eob && s.isShared() && b.bytes+size > MaxMessageBytes {
+	if !eob && s.isReplicated() && b.bytes+size > MaxMessageBytes {
 		return api.ErrAtomicPublishTooLargeBatch.With(len(b.msgs)), "large"
 	}
 	if !eob && s.batchBytes+size > s.Env.MaxBufferedBytes {

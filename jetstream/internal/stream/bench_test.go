@@ -61,7 +61,7 @@ func (host) AddUsage(*api.StreamConfig, int64)           {}
 func (host) Refuses(*api.StreamConfig, int64) *api.Error { return nil }
 func (host) NoteRefused(error)                           {}
 func (host) MaxAckPending(*api.StreamConfig) int         { return 0 }
-func (host) AnswerDirect(*Stream, string) ([]*core.Subscription, error) {
+func (host) ServeDirect(*Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
 
@@ -85,7 +85,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 		Readers: source.NewReaders(b.account, b.broker, noFile{}),
 	}
 	b.stream = New(env, cfg, time.Now(), "data")
-	b.stream.Identity, b.stream.Copied = 7, cfg.Replicas > 1
+	b.stream.Identity, b.stream.Replicated = 7, cfg.Replicas > 1
 	b.stream.busy.Lock()
 	err := b.stream.Open(cfg)
 	if err == nil {
@@ -99,7 +99,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 			t.Fatal(err)
 		}
 	}
-	b.stream.syncOrigins()
+	b.stream.syncSources()
 	return b
 }
 
@@ -135,8 +135,8 @@ func (b *bench) feed() {
 
 // copied returns how many messages of FROM have been copied.
 func (b *bench) copied() uint64 {
-	if o := b.stream.origins[0]; !o.IsMirror() {
-		return o.Info().Seq
+	if src := b.stream.sources[0]; !src.IsMirror() {
+		return src.Info().Seq
 	}
 	return b.stream.last
 }
@@ -217,7 +217,7 @@ type change struct {
 	bytes []byte
 }
 
-func (l aheadLog) Commit(index uint64, changed bool, notes []Note) (uint64, bool, error) {
+func (l aheadLog) Commit(index uint64, changed bool, notes []note) (uint64, bool, error) {
 	if changed || len(notes) > 0 {
 		index++
 	}
@@ -225,15 +225,15 @@ func (l aheadLog) Commit(index uint64, changed bool, notes []Note) (uint64, bool
 	if err != nil {
 		return index, false, err
 	}
-	text, err := Encode(notes, changes)
+	text, err := encodeEntry(notes, changes)
 	if text != nil {
 		l.bench.changes = append(l.bench.changes, change{index, text})
 	}
 	return index, false, err
 }
 
-// ConfirmLead implements entry.Log: the test says who leads.
-func (aheadLog) ConfirmLead() uint64 { return 0 }
+// ReadIndex implements entry.Log: the test says who leads.
+func (aheadLog) ReadIndex() uint64 { return 0 }
 
 // share gives the stream a second copy, with a disk of its own. From then on the one that
 // leads works ahead of what both have.
@@ -271,7 +271,7 @@ func (b *bench) lead() error {
 		return err
 	}
 	s.Resume()
-	s.syncOrigins()
+	s.syncSources()
 	s.publisher.EndBatch()
 	return nil
 }
@@ -283,7 +283,7 @@ func (b *bench) agree() error {
 	s.commitTurn()
 	if b.copies[0] != nil {
 		for _, c := range b.changes {
-			if _, err := b.follower().redo(c.index, c.bytes); err != nil {
+			if _, err := b.follower().applyEntry(c.index, c.bytes); err != nil {
 				return err
 			}
 		}

@@ -24,7 +24,7 @@ func TestBusyLeaderShowsItsState(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer m.stop(false)
-		if _, err := m.host.Found(groupName, machine{m.copy, m}); err != nil {
+		if _, err := m.host.Bootstrap(groupName, machine{m.copy, m}); err != nil {
 			t.Fatal(err)
 		}
 		write := func() {
@@ -38,14 +38,14 @@ func TestBusyLeaderShowsItsState(t *testing.T) {
 		}
 		s := m.bench.stream
 		m.bench.turn(action{do: func(b *bench) { b.publish("s.1", "", "", "text") }})
-		if _, err := m.copy.State(m.copy.Applied(), nil); !errors.Is(err, store.ErrAhead) {
+		if _, err := m.copy.Snapshot(m.copy.Applied(), nil); !errors.Is(err, store.ErrUncommitted) {
 			t.Fatalf("it shows what is not agreed on: %v", err)
 		}
 		if !s.isStuck() {
 			t.Error("it takes more before it has shown its state")
 		}
 		write()
-		if part, err := m.copy.State(m.copy.Applied(), nil); err != nil || len(part) == 0 {
+		if part, err := m.copy.Snapshot(m.copy.Applied(), nil); err != nil || len(part) == 0 {
 			t.Errorf("it does not show its state: %v", err)
 		}
 		if s.isStuck() {

@@ -30,7 +30,7 @@ type refusal struct {
 func (s *Stream) check(p *publication) *refusal {
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
-	if why := s.checkRecordSize(p, s.isShared()); why != nil {
+	if why := s.checkRecordSize(p, s.isReplicated()); why != nil {
 		return why
 	}
 	if c.Sealed {

@@ -92,7 +92,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 		s.must = true
 	}
 	if c.Config().Sourcing {
-		s.releaseCopied(c.Filters())
+		s.releaseSourced(c.Filters())
 	} else {
 		s.ReleaseAll(c.Filters())
 	}
@@ -155,8 +155,8 @@ func (s *Stream) Confirm(reply []byte) {
 // LastSeq implements consumer.Stream.
 func (s *Stream) LastSeq() uint64 { return s.last }
 
-// LastAgreed implements consumer.Stream.
-func (s *Stream) LastAgreed() uint64 { return s.lastAgreed }
+// LastCommitted implements consumer.Stream.
+func (s *Stream) LastCommitted() uint64 { return s.lastCommitted }
 
 // Receive implements consumer.Stream.
 func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {

@@ -75,7 +75,7 @@ func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 
 // countSource adds to a counter the growth of its source's counter since the last message from
 // there. Values are totals, so adding them whole would count twice. [jetstream-api.md 8.9]
-func (s *Stream) countSource(of source.Copied, p *publication) bool {
+func (s *Stream) countSource(of source.Sourced, p *publication) bool {
 	value, ok := headers.CounterIn(p.payload)
 	if !ok {
 		return false

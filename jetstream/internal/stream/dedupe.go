@@ -29,11 +29,11 @@ const (
 
 // saveDedupe saves the message ids of the duplicate window to disk.
 func (s *Stream) saveDedupe() {
-	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isShared() { // copies have Mark
+	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isReplicated() { // copies have Mark
 		return
 	}
 	s.dedupe.Expire(s.clock.Now())
-	m := Saved{Seq: s.last, Last: s.dedupe.Last, IDs: s.dedupe.Rows()}
+	m := savedIDs{Seq: s.last, Last: s.dedupe.Last, IDs: s.dedupe.Rows()}
 	if err := s.writeIDs(&m); err != nil {
 		s.Env.Log.Warnf("JetStream stream '%s > %s': save message ids: %v", s.Env.Account.Name(), s.Name, err)
 		return
@@ -42,7 +42,7 @@ func (s *Stream) saveDedupe() {
 }
 
 // writeIDs encodes, encrypts and writes saved ids.
-func (s *Stream) writeIDs(m *Saved) error {
+func (s *Stream) writeIDs(m *savedIDs) error {
 	o := s.Env
 	text, err := json.Marshal(m)
 	if err == nil {
@@ -74,7 +74,7 @@ func (s *Stream) loadDedupe() (uint64, error) {
 	if err != nil || meta.Damaged {
 		return 0, vfs.Shortage(err) // else the ids are recovered from the messages
 	}
-	var m Saved
+	var m savedIDs
 	text, err := format.Unseal(o.Cipher, [][]byte{o.Key, o.PreviousKey}, meta.Data)
 	if err != nil || json.Unmarshal(text, &m) != nil || m.Seq > s.Messages.State().LastSeq {
 		return 0, nil //nolint:nilerr // they are recovered from the messages
@@ -89,7 +89,7 @@ func (s *Stream) loadDedupe() (uint64, error) {
 // recoverDedupe restores the ids in the duplicate window and that of the last message, from the
 // saved ids and from the messages stored after them. It fails only for a shortage that passes.
 func (s *Stream) recoverDedupe(now int64) error {
-	s.dedupe = IDs{Window: s.Config().Duplicates}
+	s.dedupe = msgIDs{Window: s.Config().Duplicates}
 	known, err := s.loadDedupe()
 	s.savedIDs.Store(known)
 	state := s.Messages.State()

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// IDs are the ids of messages within a window of time. [J-23]
-type IDs struct {
+// msgIDs are the ids of messages within a window of time. [J-23]
+type msgIDs struct {
 	Window time.Duration
 	ids    map[string]seenID
 	order  []agedID // by time; entries of ids that were replaced are passed over
@@ -29,7 +29,7 @@ type agedID struct {
 }
 
 // Remember notes an id.
-func (d *IDs) Remember(id string, seq uint64, now int64) {
+func (d *msgIDs) Remember(id string, seq uint64, now int64) {
 	if d.Window <= 0 || id == "" {
 		return
 	}
@@ -41,8 +41,8 @@ func (d *IDs) Remember(id string, seq uint64, now int64) {
 }
 
 // RememberAll remembers the ids of messages that were stored elsewhere, in the order of their sequences.
-func (d *IDs) RememberAll(rows []Row) {
-	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.Seq, b.Seq) })
+func (d *msgIDs) RememberAll(rows []idRow) {
+	slices.SortStableFunc(rows, func(a, b idRow) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, r := range rows {
 		d.Expire(r.At)
 		d.Remember(r.ID, r.Seq, r.At)
@@ -51,7 +51,7 @@ func (d *IDs) RememberAll(rows []Row) {
 }
 
 // Set corrects the sequence of an id that was just added.
-func (d *IDs) Set(id string, seq uint64) {
+func (d *msgIDs) Set(id string, seq uint64) {
 	if s, ok := d.ids[id]; ok {
 		s.seq = seq
 		d.ids[id] = s
@@ -59,11 +59,11 @@ func (d *IDs) Set(id string, seq uint64) {
 }
 
 // Remove forgets an id whose message was not stored after all.
-func (d *IDs) Remove(id string) { delete(d.ids, id) }
+func (d *msgIDs) Remove(id string) { delete(d.ids, id) }
 
 // Undo forgets the ids of messages behind the last one, which were not stored
 // after all.
-func (d *IDs) Undo(last uint64) {
+func (d *msgIDs) Undo(last uint64) {
 	for id, s := range d.ids {
 		if s.seq == 0 || s.seq > last {
 			delete(d.ids, id)
@@ -72,7 +72,7 @@ func (d *IDs) Undo(last uint64) {
 }
 
 // Find returns the sequence stored under an id within the window.
-func (d *IDs) Find(id []byte, now int64) (uint64, bool) {
+func (d *msgIDs) Find(id []byte, now int64) (uint64, bool) {
 	s, ok := d.ids[string(id)]
 	if !ok || now-s.at >= int64(d.Window) {
 		return 0, false
@@ -81,7 +81,7 @@ func (d *IDs) Find(id []byte, now int64) (uint64, bool) {
 }
 
 // Expire forgets what is older than the window.
-func (d *IDs) Expire(now int64) {
+func (d *msgIDs) Expire(now int64) {
 	for d.head < len(d.order) && now-d.order[d.head].at >= int64(d.Window) {
 		a := d.order[d.head]
 		d.order[d.head] = agedID{}
@@ -96,27 +96,27 @@ func (d *IDs) Expire(now int64) {
 	}
 }
 
-// Row is an id with its message.
-type Row struct {
+// idRow is an id with its message.
+type idRow struct {
 	ID  string `json:"id"`
 	Seq uint64 `json:"seq"`
 	At  int64  `json:"at"` // Unix nanoseconds
 }
 
 // Rows returns all ids, the oldest first.
-func (d *IDs) Rows() (list []Row) {
+func (d *msgIDs) Rows() (list []idRow) {
 	listed := make(map[string]bool, len(d.ids)) // one that was taken back may have come again at the same time
 	for _, a := range d.order[d.head:] {
 		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
 			listed[a.id] = true
-			list = append(list, Row{a.id, known.seq, a.at})
+			list = append(list, idRow{a.id, known.seq, a.at})
 		}
 	}
 	return list
 }
 
 // FindID returns the id of a message, "" if it is not known.
-func (d *IDs) FindID(seq uint64) string {
+func (d *msgIDs) FindID(seq uint64) string {
 	for id, known := range d.ids {
 		if known.seq == seq {
 			return id
@@ -125,10 +125,10 @@ func (d *IDs) FindID(seq uint64) string {
 	return ""
 }
 
-// Saved is what is remembered of ids over a restart, so that no messages
+// savedIDs is what is remembered of ids over a restart, so that no messages
 // have to be read for them: those up to a sequence. [J-74]
-type Saved struct {
-	Seq  uint64 `json:"seq"`
-	Last string `json:"last,omitempty"`
-	IDs  []Row  `json:"ids,omitempty"`
+type savedIDs struct {
+	Seq  uint64  `json:"seq"`
+	Last string  `json:"last,omitempty"`
+	IDs  []idRow `json:"ids,omitempty"`
 }

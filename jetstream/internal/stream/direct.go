@@ -120,7 +120,7 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	err := FindMessage(g.Stream.Messages, q, &rec)
-	if g.Stream.AwaitAgreed() != nil { // it may have been taken back
+	if g.Stream.AwaitCommitted() != nil { // it may have been taken back
 		err = FindMessage(g.Stream.Messages, q, &rec)
 	}
 	if failure := store.ReadFailure(err); failure != nil {

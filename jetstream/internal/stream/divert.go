@@ -10,7 +10,7 @@ import (
 type Diverter func(m catchup.Publish, again bool) bool
 
 // Divert installs a Diverter, nil for none. [JC-40]
-func (c *Copy) Divert(d Diverter) { c.stream.divert = d }
+func (sm *StateMachine) Divert(d Diverter) { sm.stream.divert = d }
 
 // isDiverted offers a publish to the Diverter. Its trace does not go with it.
 func (s *Stream) isDiverted(it *item) bool {
@@ -22,8 +22,8 @@ func (s *Stream) isDiverted(it *item) bool {
 }
 
 // PutBack queues publishes that were diverted, ahead of all that have come since.
-func (c *Copy) PutBack(list []catchup.Publish) {
-	b, items := c.stream.inbox, make([]item, len(list))
+func (sm *StateMachine) PutBack(list []catchup.Publish) {
+	b, items := sm.stream.inbox, make([]item, len(list))
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, m := range list {

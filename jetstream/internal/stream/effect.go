@@ -52,10 +52,10 @@ type message struct{ to, reply, shown, header, payload []byte }
 
 // outcome holds the effects of a turn until its index is agreed on.
 type outcome struct {
-	index    uint64
-	question uint64 // that has to be confirmed too, 0 for none
-	last     uint64 // sequence
-	notes    []Note
+	index     uint64
+	readIndex uint64 // that has to be confirmed too, 0 for none
+	last      uint64 // sequence
+	notes     []note
 	turnMemory
 	chunks [][]byte // of the inbox, which effects point to
 }
@@ -74,10 +74,10 @@ const (
 // finishEffects sends the turn's effects, or queues them if the turn is not agreed on yet.
 func (s *Stream) finishEffects() {
 	if s.hasRead && s.isLeading() {
-		s.question = s.log.ConfirmLead()
+		s.readIndex = s.log.ReadIndex()
 	}
-	if s.hasRead = false; s.agreed < s.index || s.confirmed < s.question || len(s.waiting) > 0 {
-		s.waiting = append(s.waiting, outcome{index: s.index, question: s.question, last: s.last, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
+	if s.hasRead = false; s.committed < s.index || s.confirmed < s.readIndex || len(s.waiting) > 0 {
+		s.waiting = append(s.waiting, outcome{index: s.index, readIndex: s.readIndex, last: s.last, notes: s.notes, turnMemory: turnMemory{s.effects, s.recs}})
 		next := turnMemory{}
 		if n := len(s.spare); n > 0 {
 			next, s.spare = s.spare[n-1], s.spare[:n-1]
@@ -85,7 +85,7 @@ func (s *Stream) finishEffects() {
 		s.notes, s.effects, s.recs = nil, next.effects, next.recs
 		return
 	}
-	s.lastAgreed = s.last
+	s.lastCommitted = s.last
 	for i := range s.effects {
 		s.finishEffect(&s.effects[i], nil)
 	}
@@ -103,21 +103,21 @@ func (s *Stream) release(index uint64) error {
 			}
 		}
 	}
-	agreed, last := s.agreed, s.lastAgreed
-	s.noteAgreed(index)
+	agreed, last := s.committed, s.lastCommitted
+	s.noteCommitted(index)
 	s.publisher.EndBatch() // the journal has it, so replies need not wait for the file
 	if err := s.Messages.(*file.Store).Release(index); err != nil {
-		s.agreed, s.lastAgreed = agreed, last
+		s.committed, s.lastCommitted = agreed, last
 		return err
 	}
 	return nil
 }
 
-// noteAgreed records that all turns up to index are agreed on. It sends their effects and wakes the
+// noteCommitted records that all turns up to index are agreed on. It sends their effects and wakes the
 // consumers.
-func (s *Stream) noteAgreed(index uint64) {
-	s.agreed = index
-	s.agreedIndex.Store(index)
+func (s *Stream) noteCommitted(index uint64) {
+	s.committed = index
+	s.committedIndex.Store(index)
 	s.finishWaiting()
 	for _, c := range s.consumers {
 		s.Wake(c)
@@ -128,13 +128,13 @@ func (s *Stream) noteAgreed(index uint64) {
 func (s *Stream) finishWaiting() {
 	for len(s.waiting) > 0 {
 		o := &s.waiting[0]
-		if o.index > s.agreed || o.index == s.agreed && o.question > s.confirmed {
+		if o.index > s.committed || o.index == s.committed && o.readIndex > s.confirmed {
 			return
 		}
 		for i := range o.effects {
 			s.finishEffect(&o.effects[i], nil)
 		}
-		s.lastAgreed = o.last
+		s.lastCommitted = o.last
 		s.inbox.takeBack(o.chunks)
 		if len(s.spare) < keptTurns && cap(o.effects) <= keptEffects && cap(o.recs) <= keptEffects {
 			clear(o.effects)
@@ -188,7 +188,7 @@ func (s *Stream) commitFailed(err error) {
 	if !full {
 		s.fail(err)
 	}
-	last := min(s.Messages.State().LastSeq, s.lastAgreed) // a store that cannot read its files yet still shows the turn
+	last := min(s.Messages.State().LastSeq, s.lastCommitted) // a store that cannot read its files yet still shows the turn
 	for i := range s.effects {
 		e := &s.effects[i]
 		undone := e.kind == effectStored || e.kind == effectDuplicate && (!full || e.seq > last)
@@ -207,8 +207,8 @@ func (s *Stream) commitFailed(err error) {
 	clear(s.effects)
 	s.effects = s.effects[:0]
 	s.rewind(last)
-	for _, o := range s.origins {
-		o.Rewind()
+	for _, src := range s.sources {
+		src.Rewind()
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Note is state of a replicated stream that is not in its store. The store has the messages and the
+// note is state of a replicated stream that is not in its store. The store has the messages and the
 // positions of consumers. Notes carry the rest, and are agreed on with the changes of their turn:
 // configurations, which are files beside the store, and the ids of messages that no consumer
 // wanted. An entry of the stream's log is
@@ -23,23 +23,23 @@ import (
 //	id:            id: length, bytes | sequence | time
 //	configuration: text: length, bytes
 //	totals:        messages | bytes | first | last | subjects | consumers
-type Note struct {
-	Kind     NoteKind
+type note struct {
+	Kind     noteKind
 	Consumer layout.ConsumerNote
-	ID       Row
+	ID       idRow
 	Config   *api.StreamConfig
 	Totals   catchup.Totals
 }
 
-// NoteKind is what a note is about.
-type NoteKind byte
+// noteKind is what a note is about.
+type noteKind byte
 
 // The kinds.
 const (
-	Consumer NoteKind = 1 + iota // its configuration
-	ID                           // of a message that nobody wanted
-	Config                       // the stream's
-	Totals                       // of the leader's copy after this entry, for the others to compare
+	noteConsumer noteKind = 1 + iota // its configuration
+	noteID                           // of a message that nobody wanted
+	noteConfig                       // the stream's
+	noteTotals                       // of the leader's copy after this entry, for the others to compare
 )
 
 const (
@@ -49,11 +49,11 @@ const (
 	flagForgotten = 2
 )
 
-// ErrMalformed is the error for an entry that cannot be read.
-var ErrMalformed = errors.New("entry of the stream's log is malformed")
+// errMalformedEntry is the error for an entry that cannot be read.
+var errMalformedEntry = errors.New("entry of the stream's log is malformed")
 
-// Encode returns an entry, nil if there is nothing in it.
-func Encode(notes []Note, changes []byte) ([]byte, error) {
+// encodeEntry returns an entry, nil if there is nothing in it.
+func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 	if len(notes) == 0 && changes == nil {
 		return nil, nil
 	}
@@ -64,7 +64,7 @@ func Encode(notes []Note, changes []byte) ([]byte, error) {
 		n := &notes[i]
 		b = append(b, byte(n.Kind))
 		switch n.Kind {
-		case Consumer:
+		case noteConsumer:
 			flags := byte(0)
 			if n.Consumer.Passing {
 				flags |= flagPassing
@@ -73,15 +73,15 @@ func Encode(notes []Note, changes []byte) ([]byte, error) {
 				flags |= flagForgotten
 			}
 			b = text(text(append(b, flags), n.Consumer.Name), string(n.Consumer.Text))
-		case ID:
+		case noteID:
 			b = u(u(text(b, n.ID.ID), n.ID.Seq), uint64(n.ID.At))
-		case Config:
+		case noteConfig:
 			c, err := json.Marshal(n.Config)
 			if err != nil {
 				return nil, err
 			}
 			b = text(b, string(c))
-		case Totals:
+		case noteTotals:
 			t := &n.Totals
 			b = u(u(u(u(u(u(b, t.Messages), t.Bytes), t.First), t.Last), t.Subjects), t.Consumers)
 		}
@@ -89,49 +89,49 @@ func Encode(notes []Note, changes []byte) ([]byte, error) {
 	return append(b, changes...), nil
 }
 
-// Parse splits an entry. The changes are a part of it.
-func Parse(b []byte) (notes []Note, changes []byte, err error) {
+// ParseEntry splits an entry. The changes are a part of it.
+func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 	v := store.Varints{Rest: b}
 	if v.Byte() != entryVersion {
-		return nil, nil, ErrMalformed
+		return nil, nil, errMalformedEntry
 	}
 	for range v.Count(2) {
-		n := Note{Kind: NoteKind(v.Byte())}
+		n := note{Kind: noteKind(v.Byte())}
 		switch n.Kind {
-		case Consumer:
+		case noteConsumer:
 			flags := v.Byte()
 			n.Consumer = layout.ConsumerNote{Name: string(v.Bytes(v.Count(1))), Passing: flags&flagPassing != 0}
 			if text := v.Bytes(v.Count(1)); flags&flagForgotten == 0 {
 				n.Consumer.Text = append([]byte{}, text...)
 			}
 			v.Bad = v.Bad || n.Consumer.Name == ""
-		case ID:
-			n.ID = Row{ID: string(v.Bytes(v.Count(1))), Seq: v.Uint(), At: int64(v.Uint())}
-		case Config:
+		case noteID:
+			n.ID = idRow{ID: string(v.Bytes(v.Count(1))), Seq: v.Uint(), At: int64(v.Uint())}
+		case noteConfig:
 			n.Config = new(api.StreamConfig)
 			if err := json.Unmarshal(v.Bytes(v.Count(1)), n.Config); err != nil {
-				return nil, nil, errors.Join(ErrMalformed, err)
+				return nil, nil, errors.Join(errMalformedEntry, err)
 			}
-		case Totals:
+		case noteTotals:
 			n.Totals = catchup.Totals{Messages: v.Uint(), Bytes: v.Uint(), First: v.Uint(), Last: v.Uint(), Subjects: v.Uint(), Consumers: v.Uint()}
 		default:
-			return nil, nil, ErrMalformed
+			return nil, nil, errMalformedEntry
 		}
 		if v.Bad {
-			return nil, nil, ErrMalformed
+			return nil, nil, errMalformedEntry
 		}
 		notes = append(notes, n)
 	}
 	if v.Bad {
-		return nil, nil, ErrMalformed
+		return nil, nil, errMalformedEntry
 	}
 	return notes, v.Rest, nil
 }
 
-// IDsIn returns the ids in notes: those of messages skipped for lack of interest.
-func IDsIn(notes []Note) (list []Row) {
+// idsInEntry returns the ids in notes: those of messages skipped for lack of interest.
+func idsInEntry(notes []note) (list []idRow) {
 	for _, n := range notes {
-		if n.Kind == ID {
+		if n.Kind == noteID {
 			list = append(list, n.ID)
 		}
 	}
@@ -141,15 +141,15 @@ func IDsIn(notes []Note) (list []Row) {
 // packBytes is roughly how many bytes of notes Pack puts into an entry.
 const packBytes = 256 << 10
 
-// Pack returns an entry with some notes of a long list, and where the next ones begin: 0 if
+// packNotes returns an entry with some notes of a long list, and where the next ones begin: 0 if
 // there are no more.
-func Pack(notes []Note, from int) (text []byte, next int, err error) {
+func packNotes(notes []note, from int) (text []byte, next int, err error) {
 	size, to := 0, from
 	for ; to < len(notes) && size < packBytes; to++ {
 		n := &notes[to]
 		size += len(n.ID.ID) + len(n.Consumer.Name) + len(n.Consumer.Text) + 32
 	}
-	text, err = Encode(notes[from:to], []byte{})
+	text, err = encodeEntry(notes[from:to], []byte{})
 	if to == len(notes) {
 		to = 0
 	}

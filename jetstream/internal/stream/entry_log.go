@@ -7,17 +7,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Log records each turn's changes to the store. Turns are numbered, and a turn's effects wait until
+// entryLog records each turn's changes to the store. Turns are numbered, and a turn's effects wait until
 // its index is agreed on.
-type Log interface {
+type entryLog interface {
 	// Commit ends a turn's changes, if any, with notes if the stream is replicated. It returns the
 	// index of the last turn that changed something, and whether that is agreed on already; if not,
 	// the stream is notified later. After ErrNotYet the turn stays open, and is committed together
 	// with the next changes.
-	Commit(last uint64, changed bool, notes []Note) (index uint64, agreed bool, err error)
-	// ConfirmLead asks whether this copy still leads, for a turn that has only read. It returns the
+	Commit(last uint64, changed bool, notes []note) (index uint64, agreed bool, err error)
+	// ReadIndex asks whether this copy still leads, for a turn that has only read. It returns the
 	// number of the question, which is answered later, or 0 if no answer is needed.
-	ConfirmLead() (question uint64)
+	ReadIndex() (question uint64)
 }
 
 // An entry has what one turn has changed, and has to fit into a record of the journal.
@@ -31,36 +31,36 @@ const (
 // ErrNotYet means that the turn stays open until it can be proposed.
 var ErrNotYet = errors.New("the changes of this turn cannot be proposed yet")
 
-// Local is the log of an unreplicated stream: whatever its store has committed is agreed on.
-type Local struct{ Messages store.Stream }
+// localLog is the log of an unreplicated stream: whatever its store has committed is agreed on.
+type localLog struct{ Messages store.Stream }
 
 // Commit implements Log.
-func (l Local) Commit(last uint64, changed bool, _ []Note) (index uint64, agreed bool, err error) {
+func (l localLog) Commit(last uint64, changed bool, _ []note) (index uint64, agreed bool, err error) {
 	if changed {
 		last++
 	}
 	return last, true, l.Messages.Commit(last)
 }
 
-// ConfirmLead implements Log.
-func (Local) ConfirmLead() uint64 { return 0 }
+// ReadIndex implements Log.
+func (localLog) ReadIndex() uint64 { return 0 }
 
 // Proposer is the group of a stream's copies, as their leader uses it.
 type Proposer interface {
 	// Propose proposes an entry for the next index, like quorum.Group's Propose.
 	Propose(next func(index uint64) []byte) error
-	// ConfirmLead is the same as in Log.
-	ConfirmLead() (question uint64)
+	// ReadIndex is the same as in Log.
+	ReadIndex() (question uint64)
 }
 
-// Group is the log of a stream with copies on other servers.
-type Group struct {
+// groupLog is the log of a stream with copies on other servers.
+type groupLog struct {
 	Messages *file.Store
 	Proposer
 }
 
 // Commit implements Log.
-func (l Group) Commit(last uint64, changed bool, notes []Note) (index uint64, agreed bool, err error) {
+func (l groupLog) Commit(last uint64, changed bool, notes []note) (index uint64, agreed bool, err error) {
 	if !changed && len(notes) == 0 {
 		return last, false, nil
 	}
@@ -76,7 +76,7 @@ func (l Group) Commit(last uint64, changed bool, notes []Note) (index uint64, ag
 			changes, err = l.Messages.Changes(next)
 		}
 		if err == nil {
-			text, err = Encode(withTotals(notes, l.Messages), changes)
+			text, err = encodeEntry(withTotals(notes, l.Messages), changes)
 		}
 		if failed = err; text != nil {
 			index = next

@@ -14,14 +14,14 @@ const (
 	pauseInterval = 10 * time.Second
 )
 
-// Pause keeps a busy leader from starting new work until all its changes are agreed on, since only
+// pause keeps a busy leader from starting new work until all its changes are agreed on, since only
 // then can it send its state. The zero value does not pause. The store's writer uses it.
-type Pause struct{ until time.Time }
+type pause struct{ until time.Time }
 
 // Note takes the error of an attempt to read the state, and reports whether the leader pauses. After
 // store.ErrAhead it pauses until it is asked for the state again; wake is called in case it is not.
-func (p *Pause) Note(err error, wake func()) bool {
-	if !errors.Is(err, store.ErrAhead) {
+func (p *pause) Note(err error, wake func()) bool {
+	if !errors.Is(err, store.ErrUncommitted) {
 		p.until = time.Time{}
 	} else if time.Since(p.until) > pauseInterval {
 		p.until = time.Now().Add(pauseTimeout)
@@ -31,4 +31,4 @@ func (p *Pause) Note(err error, wake func()) bool {
 }
 
 // Active reports whether the leader pauses.
-func (p *Pause) Active() bool { return !p.until.IsZero() && time.Now().Before(p.until) }
+func (p *pause) Active() bool { return !p.until.IsZero() && time.Now().Before(p.until) }

@@ -12,12 +12,12 @@ import (
 
 // An entry of a stream's log comes from another server: it is as it was, or refused.
 func FuzzEntry(f *testing.F) {
-	whole, err := Encode([]Note{
-		{Kind: Consumer, Consumer: layout.ConsumerNote{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
-		{Kind: Consumer, Consumer: layout.ConsumerNote{Name: "GONE"}},
-		{Kind: ID, ID: Row{ID: "id", Seq: 7, At: 1e18}},
-		{Kind: Config, Config: &api.StreamConfig{Name: "S"}},
-		{Kind: Totals, Totals: catchup.Totals{Messages: 1, Bytes: 2, First: 3, Last: 4, Subjects: 5, Consumers: 6}},
+	whole, err := encodeEntry([]note{
+		{Kind: noteConsumer, Consumer: layout.ConsumerNote{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},
+		{Kind: noteConsumer, Consumer: layout.ConsumerNote{Name: "GONE"}},
+		{Kind: noteID, ID: idRow{ID: "id", Seq: 7, At: 1e18}},
+		{Kind: noteConfig, Config: &api.StreamConfig{Name: "S"}},
+		{Kind: noteTotals, Totals: catchup.Totals{Messages: 1, Bytes: 2, First: 3, Last: 4, Subjects: 5, Consumers: 6}},
 	}, []byte("changes"))
 	if err != nil {
 		f.Fatal(err)
@@ -26,15 +26,15 @@ func FuzzEntry(f *testing.F) {
 	f.Add(whole[:9])
 	f.Add([]byte{entryVersion, 0xff, 0xff, 0xff, 0x7f})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		notes, changes, err := Parse(b)
+		notes, changes, err := ParseEntry(b)
 		if err != nil {
 			return
 		}
-		again, err := Encode(notes, changes)
+		again, err := encodeEntry(notes, changes)
 		if err != nil {
 			t.Fatal(err)
 		}
-		notes2, changes2, err := Parse(again)
+		notes2, changes2, err := ParseEntry(again)
 		if len(notes)+len(changes) > 0 && (err != nil || !bytes.Equal(changes, changes2) || !reflect.DeepEqual(notes, notes2)) {
 			t.Errorf("%q is read as %+v, and written again as %+v: %v", b, notes, notes2, err)
 		}

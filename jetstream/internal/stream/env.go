@@ -36,9 +36,9 @@ type Host interface {
 	NoteRefused(why error)
 	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
 	MaxAckPending(c *api.StreamConfig) int
-	// AnswerDirect answers direct gets of a stream's messages, under its own name or that
+	// ServeDirect answers direct gets of a stream's messages, under its own name or that
 	// of its origin, until the subscriptions end.
-	AnswerDirect(s *Stream, name string) ([]*core.Subscription, error)
+	ServeDirect(s *Stream, name string) ([]*core.Subscription, error)
 }
 
 // OpenBatches counts the batches that are open.

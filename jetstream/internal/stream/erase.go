@@ -32,7 +32,7 @@ type erased struct {
 // noteErasures notes the index of an agreed entry if its changes erase a message.
 func (s *Stream) noteErasures(index uint64, changes []byte) {
 	if format.Erases(changes) {
-		s.chores.erased.index.Store(index)
+		s.maintenance.erased.index.Store(index)
 	}
 }
 
@@ -40,21 +40,21 @@ func (s *Stream) noteErasures(index uint64, changes []byte) {
 func (s *Stream) noteOwnErasure() {
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
-			s.chores.erased.index.Store(s.agreed)
+			s.maintenance.erased.index.Store(s.committed)
 		}
 	}})
 }
 
 // TakeErasure returns the index of the last entry that has erased a message since the previous call,
 // 0 for none. Any goroutine may call it.
-func (s *Stream) TakeErasure() uint64 { return s.chores.erased.index.Swap(0) }
+func (s *Stream) TakeErasure() uint64 { return s.maintenance.erased.index.Swap(0) }
 
 // scheduleSweep begins a sweep after a snapshot was installed, unless the files hold nothing removed.
 func (s *Stream) scheduleSweep() error {
 	if !s.Messages.(*file.Store).HoldsRemoved() {
 		return nil
 	}
-	e := &s.chores.erased
+	e := &s.maintenance.erased
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.looked, e.sweep = true, new(file.Sweep)
@@ -63,7 +63,7 @@ func (s *Stream) scheduleSweep() error {
 
 // dueSweep returns the sweep to continue, nil for none.
 func (s *Stream) dueSweep() *file.Sweep {
-	e := &s.chores.erased
+	e := &s.maintenance.erased
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.looked {
@@ -77,19 +77,19 @@ func (s *Stream) dueSweep() *file.Sweep {
 
 // sweepIfDue does the next part of a sweep.
 func (s *Stream) sweepIfDue() {
-	if !s.Copied {
+	if !s.Replicated {
 		return
 	}
 	pass := s.dueSweep()
 	if pass == nil {
 		return
 	}
-	s.chores.pace.NoteActive()
+	s.maintenance.pace.NoteActive()
 	done, err := s.Messages.(*file.Store).Sweep(pass)
-	if !errors.Is(err, store.ErrAhead) {
+	if !errors.Is(err, store.ErrUncommitted) {
 		s.logFailure(err) // the next tick tries again
 	}
-	e := &s.chores.erased
+	e := &s.maintenance.erased
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if done && e.sweep == pass {

@@ -108,7 +108,7 @@ func (s *Stream) closeFast(b *fastBatch) {
 // reportGap reports missing messages to the publisher; in fail mode that ends the batch.
 func (s *Stream) reportGap(p *publication, b *fastBatch, r *headers.FastReply) {
 	text := `{"type":"gap","last_seq":` + strconv.FormatUint(b.next, 10) + `,"seq":` + strconv.FormatUint(r.Seq, 10) + `}`
-	s.answerWhenDurable(p, text)
+	s.respondWhenDurable(p, text)
 	b.next = r.Seq
 	if r.Fail {
 		s.endFast(p, b)
@@ -152,7 +152,7 @@ func (s *Stream) fastRefused(p *publication, b *fastBatch, r *headers.FastReply,
 	}
 	s.finishTraced(p, trace.Outcome{Error: traceError(why.err)})
 	text := why.err.AppendJSON([]byte(`{"type":"err","seq":` + strconv.FormatUint(r.Seq, 10) + `,"error":`))
-	s.answerWhenDurable(p, string(append(text, '}')))
+	s.respondWhenDurable(p, string(append(text, '}')))
 	if r.Fail || r.Op == headers.FastCommit {
 		s.endFast(p, b)
 	}
@@ -186,11 +186,11 @@ func (s *Stream) storeNow(p *publication) (uint64, *refusal) {
 
 // ackFast sends a flow-control acknowledgement for the batch up to seq.
 func (s *Stream) ackFast(p *publication, seq uint64, b *fastBatch) {
-	s.answerWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.every, 10)+`}`)
+	s.respondWhenDurable(p, `{"type":"ack","seq":`+strconv.FormatUint(seq, 10)+`,"msgs":`+strconv.FormatUint(b.every, 10)+`}`)
 }
 
-// answerWhenDurable replies with body once the turn is durable.
-func (s *Stream) answerWhenDurable(p *publication, body string) {
+// respondWhenDurable replies with body once the turn is durable.
+func (s *Stream) respondWhenDurable(p *publication, body string) {
 	s.must = true
 	reply := bytes.Clone(p.reply)
 	s.effects = append(s.effects, effect{fn: func(err error) {

@@ -35,8 +35,8 @@ func (s *Stream) halt() {
 		release(func() { c.EndPulls("409 Server Shutdown", true) })
 		release(func() { c.Close() })
 	}
-	for _, o := range s.origins {
-		release(o.Leave)
+	for _, src := range s.sources {
+		release(src.Leave)
 	}
 	release(s.closeBatches)
 	s.publisher.EndBatch()

@@ -26,7 +26,7 @@ type item struct {
 
 	// For a message from an origin: the attempt that it belongs to, and whether it is the reply to the
 	// consumer create request.
-	origin  *source.Origin
+	source  *source.Source
 	attempt string
 	answer  bool
 
@@ -45,13 +45,13 @@ type itemKind uint8
 const (
 	itemPublish  itemKind = iota // a message for the stream
 	itemConsumer                 // a message for a consumer
-	itemOrigin                   // from a stream that this one copies from
+	itemSource                   // from a stream that this one copies from
 	itemCall                     // run call
 )
 
 // limitOf is each kind's limit as a multiple of the limit for publishes: acknowledgements must
 // still fit when publishes no longer do, and calls are effectively unlimited.
-var limitOf = [...]int{itemPublish: 1, itemConsumer: 4, itemOrigin: 4, itemCall: 1 << 20}
+var limitOf = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
 
 const (
 	// chunkBytes is the size of the blocks that items are copied to.

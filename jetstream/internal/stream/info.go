@@ -97,7 +97,7 @@ func (s *Stream) HealthProblems() []api.HealthProblem {
 	}
 	if lost := s.Messages.State().Lost; lost.Count > 0 {
 		what := "has lost %d messages to damage on disk"
-		if s.Copied {
+		if s.Replicated {
 			what = "has %d messages that are damaged on this server, and were not replaced from other copies yet"
 		}
 		list = append(list, api.HealthProblem{

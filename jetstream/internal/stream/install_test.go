@@ -32,12 +32,12 @@ func TestInstallIsInterrupted(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.skipTo(5)
-			c, err := s.Share(new(member), func(error) {})
+			sm, err := s.Replicate(new(member), func(error) {})
 			if err == nil {
 				err = s.Messages.Sync()
 			}
-			if err != nil || c.Applied() == 0 {
-				t.Fatalf("the copy begins with change %d, %v", c.Applied(), err)
+			if err != nil || sm.Applied() == 0 {
+				t.Fatalf("the copy begins with change %d, %v", sm.Applied(), err)
 			}
 
 			var wrecks []*vfs.Mem
@@ -45,7 +45,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 				wrecks = append(wrecks, disk.Kill(), disk.Crash(rng))
 				return nil
 			})
-			_, err = c.Install(9, nil, true)
+			_, err = sm.InstallSnapshot(9, nil, true)
 			m.bench.disk.SetHook(nil)
 			if err == nil {
 				t.Error("an empty part is taken")

@@ -25,22 +25,22 @@ type leading struct {
 	last      uint64         // the last sequence, those in recs included
 	lastTime  int64          // of the last message, Unix nanoseconds
 	must      bool           // the turn must be committed before it ends
-	pause     Pause          // holds back all turns
+	pause     pause          // holds back all turns
 	lazy      clock.Timer    // commits changes that no reply waits for
 	flush     clock.Timer    // of an async stream
 	expiry    clock.Timer    // max_age and TTLs
 	replan    clock.Timer    // loads the schedules again if some could not be read
 
-	notes      []Note       // of this turn
-	effects    []effect     // to send when the turn is agreed on
-	waiting    []outcome    // turns that are not agreed on yet
-	spare      []turnMemory // memory of finished turns, for reuse
-	lastAgreed uint64       // the last sequence that is agreed on
+	notes         []note       // of this turn
+	effects       []effect     // to send when the turn is agreed on
+	waiting       []outcome    // turns that are not agreed on yet
+	spare         []turnMemory // memory of finished turns, for reuse
+	lastCommitted uint64       // the last sequence that is agreed on
 
 	// An answer that changes nothing is right only if this copy still leads. The next entry proves that,
 	// or else a question to the other copies.
 	hasRead   bool   // this turn has such an answer
-	question  uint64 // the last one since the last entry, 0 for none
+	readIndex uint64 // the last one since the last entry, 0 for none
 	confirmed uint64 // the last one that was answered
 
 	consumers map[string]*consumer.Consumer
@@ -51,7 +51,7 @@ type leading struct {
 	feeds     int                                  // number of consumers that feed mirrors or sources
 	deleted   consumer.Names                       // of consumers whose state the disk may still have
 
-	origins    []*source.Origin
+	sources    []*source.Source
 	batches    map[string]*atomicBatch
 	batchBytes int // of what is staged in them
 	fast       map[string]*fastBatch
@@ -86,7 +86,7 @@ func (s *Stream) LeadThen(fn, then func()) error {
 }
 
 // lead initializes the leader's state from the store. RecoverConsumers, Serve, Resume and
-// CopyOrigins complete it.
+// StartSources complete it.
 func (s *Stream) lead() {
 	s.leading = leading{consumers: make(map[string]*consumer.Consumer), offline: make(map[string]string), byFilter: sublist.New[*consumer.Consumer]()}
 	s.lazy.Fire = func(int64) { s.must = true }
@@ -95,9 +95,9 @@ func (s *Stream) lead() {
 	s.replan.Fire = func(int64) { s.appendAccepted(); s.replanned = true; s.rewindSchedules() }
 	state := s.Messages.State()
 	s.changed = false
-	s.last, s.lastAgreed = state.LastSeq, state.LastSeq
-	s.index, s.agreed = state.Applied, state.Applied
-	s.agreedIndex.Store(state.Applied)
+	s.last, s.lastCommitted = state.LastSeq, state.LastSeq
+	s.index, s.committed = state.Applied, state.Applied
+	s.committedIndex.Store(state.Applied)
 	if !state.LastTime.IsZero() {
 		s.lastTime = state.LastTime.UnixNano()
 	}
@@ -108,7 +108,7 @@ func (s *Stream) lead() {
 func (s *Stream) stopLeading(takeBack func() error) error {
 	s.unsubscribe()
 	s.waiting = append(s.waiting, outcome{turnMemory: turnMemory{effects: s.effects}}) // of a turn that could not be proposed
-	defer s.agreedIndex.Store(math.MaxUint64)                                          // a follower has only agreed entries
+	defer s.committedIndex.Store(math.MaxUint64)                                       // a follower has only agreed entries
 	for _, o := range s.waiting {
 		for i := range o.effects {
 			e := &o.effects[i]
@@ -121,19 +121,19 @@ func (s *Stream) stopLeading(takeBack func() error) error {
 		c.EndPulls(api.LeadershipChange, false)
 		c.Close()
 	}
-	for _, o := range s.origins {
-		o.Leave()
+	for _, src := range s.sources {
+		src.Leave()
 	}
 	s.closeBatches()
 	err := takeBack()
-	s.changed, s.index = false, s.agreed
+	s.changed, s.index = false, s.committed
 	s.rewindIDs(s.Messages.State().LastSeq)
 	s.clock.StopAll()
 	s.shown.Store(0)
 	s.unopened.Store(nil)
 	s.leading = leading{}
-	if s.agreedConfig != s.Config() {
-		err = errors.Join(err, s.configure(s.agreedConfig))
+	if s.committedConfig != s.Config() {
+		err = errors.Join(err, s.configure(s.committedConfig))
 	}
 	return err
 }
@@ -148,33 +148,33 @@ func (s *Stream) unlessBroken(do func() error) error {
 	return s.broken
 }
 
-// redo applies one of the leader's log entries to a follower, and returns its notes.
-func (s *Stream) redo(index uint64, text []byte) ([]Note, error) {
-	notes, changes, err := Parse(text)
+// applyEntry applies one of the leader's log entries to a follower, and returns its notes.
+func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
+	notes, changes, err := ParseEntry(text)
 	if err == nil {
 		err = s.writeNotes(notes) // first: the entry is replayed if the store does not get it
 	}
-	var came []Row
+	var came []idRow
 	if err == nil && len(changes) > 0 {
-		err = s.Messages.(*file.Store).Redo(index, changes, func(m *store.Record) { came = appendID(came, m) })
+		err = s.Messages.(*file.Store).Apply(index, changes, func(m *store.Record) { came = appendID(came, m) })
 	}
 	for _, n := range notes {
-		if err == nil && n.Kind == Config {
+		if err == nil && n.Kind == noteConfig {
 			err = s.configure(n.Config)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.dedupe.RememberAll(append(came, IDsIn(notes)...))
+	s.dedupe.RememberAll(append(came, idsInEntry(notes)...))
 	s.noteErasures(index, changes)
 	return notes, nil
 }
 
 // appendID appends a message's id. Of messages without one only the last in a row matters.
-func appendID(rows []Row, m *store.Record) []Row {
+func appendID(rows []idRow, m *store.Record) []idRow {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]
 	}
-	return append(rows, Row{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
+	return append(rows, idRow{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
 }

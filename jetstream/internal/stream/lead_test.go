@@ -38,7 +38,7 @@ func TestLeadLostBetweenTurns(t *testing.T) {
 // What a new leader fails to make anew is found, and so is what it fails to take back.
 func TestLeadLostForGood(t *testing.T) {
 	for name, forget := range map[string]func(s *Stream){
-		"ids":       func(s *Stream) { s.dedupe = IDs{Window: s.dedupe.Window} },
+		"ids":       func(s *Stream) { s.dedupe = msgIDs{Window: s.dedupe.Window} },
 		"schedules": func(s *Stream) { s.schedules = nil },
 		"expiry":    func(s *Stream) { s.clock.Stop(&s.expiry) },
 		"consumers": func(s *Stream) {
@@ -47,8 +47,8 @@ func TestLeadLostForGood(t *testing.T) {
 			}
 		},
 		"copying": func(s *Stream) {
-			for _, o := range s.origins {
-				o.Leave()
+			for _, src := range s.sources {
+				src.Leave()
 			}
 		},
 		"position of the copy": func(s *Stream) {
@@ -171,7 +171,7 @@ func (r *rivals) stop() {
 
 func (r *rivals) run() error {
 	for r.steps = range 150 {
-		if len(r.steady.stream.origins) > 0 && r.rng.IntN(8) == 0 {
+		if len(r.steady.stream.sources) > 0 && r.rng.IntN(8) == 0 {
 			if err := r.copy(); err != nil {
 				return err
 			}

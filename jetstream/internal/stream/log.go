@@ -39,7 +39,7 @@ func (s *Stream) commit() (done bool) {
 	if errors.Is(err, ErrNotYet) {
 		return false
 	}
-	if err != nil && s.isShared() {
+	if err != nil && s.isReplicated() {
 		s.broken = err
 		s.giveUp(err)
 		return false // becoming a follower will roll the turn back
@@ -64,11 +64,11 @@ func (s *Stream) commitChanges() error {
 		return err
 	}
 	if index != s.index {
-		s.hasRead, s.question = false, 0
+		s.hasRead, s.readIndex = false, 0
 	}
 	s.index, s.changed = index, false
 	if agreed {
-		s.agreed = s.index
+		s.committed = s.index
 	}
 	return err
 }
@@ -80,6 +80,6 @@ const flushDelay = 5 * time.Millisecond
 // flushNow hands what an async stream has committed to the operating system.
 func (s *Stream) flushNow() {
 	if f, ok := s.Messages.(*file.Store); ok && s.failed.Load() == nil {
-		s.noteUpkeep(f.Flush())
+		s.noteMaintenance(f.Flush())
 	}
 }

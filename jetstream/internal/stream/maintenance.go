@@ -10,19 +10,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// chores is the state of a stream's upkeep. It is owned by the caller of Upkeep, except for pace and erased.
-type chores struct {
-	pace     Pace
-	scrub    Scrub
+// maintenance is the state of a stream's upkeep. It is owned by the caller of Upkeep, except for pace and erased.
+type maintenance struct {
+	pace     pace
+	scrub    scrub
 	reported int       // lost messages already reported
 	seen     time.Time // when more were found, which other copies may still heal
 	erased   erased
 }
 
-// Upkeep does the stream's background work for a tick, if any is due. It reads about scrubBytes at
+// RunMaintenance does the stream's background work for a tick, if any is due. It reads about scrubBytes at
 // most to look for damage, and returns how many it has read.
-func (s *Stream) Upkeep(tick, scrubBytes int) (read int) {
-	c := &s.chores
+func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
+	c := &s.maintenance
 	if !c.pace.IsDue(tick) {
 		return 0
 	}
@@ -33,19 +33,19 @@ func (s *Stream) Upkeep(tick, scrubBytes int) (read int) {
 		if read, err = c.scrub.Continue(s.Messages, scrubBytes); read > 0 {
 			c.pace.NoteActive()
 		}
-		s.noteUpkeep(err)
+		s.noteMaintenance(err)
 	}
 	s.reportLost()
 	return read
 }
 
-// healPatience is how long other copies have to replace what is damaged in one.
-const healPatience = 10 * time.Second
+// repairTimeout is how long other copies have to replace what is damaged in one.
+const repairTimeout = 10 * time.Second
 
 // reportLost logs the messages that were found to be damaged since the last call.
 func (s *Stream) reportLost() {
-	lost, c := s.Messages.State().Lost, &s.chores
-	if s.Copied && lost.Count > 0 {
+	lost, c := s.Messages.State().Lost, &s.maintenance
+	if s.Replicated && lost.Count > 0 {
 		c.pace.NoteActive() // the store counts ticks until it tries to heal them again
 	}
 	if int(lost.Count) <= c.reported {
@@ -55,7 +55,7 @@ func (s *Stream) reportLost() {
 	if c.seen.IsZero() {
 		c.seen = time.Now()
 	}
-	if s.Copied && time.Since(c.seen) < healPatience {
+	if s.Replicated && time.Since(c.seen) < repairTimeout {
 		return
 	}
 	c.reported = int(lost.Count)
@@ -71,23 +71,23 @@ func (s *Stream) reportLost() {
 const maintainBytes = 4 << 20
 
 // Sync syncs what has been acknowledged.
-func (s *Stream) Sync() { s.noteUpkeep(s.Messages.Sync()) }
+func (s *Stream) Sync() { s.noteMaintenance(s.Messages.Sync()) }
 
 // Maintain frees memory and runs the store's deferred work.
 func (s *Stream) Maintain() {
 	s.shrink()
 	more, err := s.Messages.Maintain(maintainBytes)
-	if s.noteUpkeep(err); more {
-		s.chores.pace.NoteActive()
+	if s.noteMaintenance(err); more {
+		s.maintenance.pace.NoteActive()
 	}
 	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery { // copies have Mark
 		s.inbox.push(item{kind: itemCall, call: s.saveDedupeLater})
 	}
 }
 
-// noteUpkeep makes the stream read only after an error in background work. A full disk and a lack
+// noteMaintenance makes the stream read only after an error in background work. A full disk and a lack
 // of file descriptors do not count, since both may pass. [J-70]
-func (s *Stream) noteUpkeep(err error) {
+func (s *Stream) noteMaintenance(err error) {
 	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.Short(err) && !s.stopping.Load() {
 		s.fail(err)
 	}

@@ -10,16 +10,16 @@ const (
 	idleEvery = 5
 )
 
-// Pace decides on which ticks a stream gets upkeep: on each while it is active, and on every fifth
+// pace decides on which ticks a stream gets upkeep: on each while it is active, and on every fifth
 // while it is idle. A server may have thousands of idle streams, and looking at all of them each
 // second would be most of its work. They cannot be left out altogether: reads open files and find
 // damage without making a stream active. The zero value is an active stream.
-type Pace struct {
+type pace struct {
 	idle atomic.Int32 // ticks since the last activity, up to activeTicks
 }
 
 // NoteActive records that the stream has done something, or has upkeep left. Any goroutine may call it.
-func (p *Pace) NoteActive() {
+func (p *pace) NoteActive() {
 	if p.idle.Load() != 0 {
 		p.idle.Store(0)
 	}
@@ -27,7 +27,7 @@ func (p *Pace) NoteActive() {
 
 // IsDue reports whether the stream gets upkeep on a tick. It is called once for each tick, which
 // the server counts: idle streams share their ticks, so the others are short.
-func (p *Pace) IsDue(tick int) bool {
+func (p *pace) IsDue(tick int) bool {
 	if p.idle.Load() < activeTicks {
 		p.idle.Add(1)
 		return true

@@ -7,7 +7,7 @@ import (
 
 // A stream gets upkeep on each tick for a while after it was active, and on every fifth from then on.
 func TestPace(t *testing.T) {
-	var p Pace
+	var p pace
 	var due []int
 	for tick := 1; tick <= 30; tick++ {
 		if tick == 17 {

@@ -8,16 +8,16 @@ import (
 )
 
 // writeNotes writes agreed notes to disk. A copy that stops halfway writes them again on restart.
-func (s *Stream) writeNotes(notes []Note) error {
+func (s *Stream) writeNotes(notes []note) error {
 	for i := range notes {
 		n := &notes[i]
 		var err error
 		switch n.Kind {
-		case Consumer:
+		case noteConsumer:
 			err = n.Consumer.Write(s.Env.FS, s.Dir)
-		case Config:
-			err, s.agreedConfig = s.Save(n.Config), n.Config
-		case ID:
+		case noteConfig:
+			err, s.committedConfig = s.Save(n.Config), n.Config
+		case noteID:
 		}
 		if err != nil {
 			return fmt.Errorf("stream %s: %w", s.Name, err)
@@ -28,17 +28,17 @@ func (s *Stream) writeNotes(notes []Note) error {
 
 // SaveConsumer implements consumer.Stream.
 func (s *Stream) SaveConsumer(n layout.ConsumerNote) error {
-	if !s.isShared() {
+	if !s.isReplicated() {
 		return n.Write(s.Env.FS, s.Dir)
 	}
 	s.must = true
-	s.notes = append(s.notes, Note{Kind: Consumer, Consumer: n})
+	s.notes = append(s.notes, note{Kind: noteConsumer, Consumer: n})
 	return nil
 }
 
 // SyncReusedName implements consumer.Stream. With copies, metadata and state are in one entry of the log.
 func (s *Stream) SyncReusedName(name string, found bool) (err error) {
-	if s.isShared() || !found && !s.deleted.MayHave(name) {
+	if s.isReplicated() || !found && !s.deleted.MayHave(name) {
 		return nil
 	}
 	s.must = true
@@ -47,7 +47,7 @@ func (s *Stream) SyncReusedName(name string, found bool) (err error) {
 		return err
 	}
 	err = s.Messages.Sync()
-	if s.noteUpkeep(err); err == nil {
+	if s.noteMaintenance(err); err == nil {
 		s.deleted = consumer.Names{}
 	}
 	return err

@@ -47,14 +47,14 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 	s.consumerEnv = consumer.Env{
 		Stream: s.Name, Created: s.Created, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, FS: s.Env.FS, Dir: s.Dir,
 		Interest: s.Env.Interest, Traced: s.Env.Lifecycle, Domain: s.Env.Domain, FullAddresses: s.Env.FullAddresses, MaxPayload: s.Env.MaxPayload,
-		MaxAckPending: func() int { return s.Env.Host.MaxAckPending(s.Config()) }, Copied: s.Copied,
+		MaxAckPending: func() int { return s.Env.Host.MaxAckPending(s.Config()) }, Copied: s.Replicated,
 	}
-	s.originEnv = source.Env{Stream: s.Name, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, Domain: s.Env.Domain, Readers: s.Env.Readers, InMemory: s.Dir == ""}
-	s.log = Local{Messages: st}
+	s.sourceEnv = source.Env{Stream: s.Name, Account: s.Env.Account, Messages: st, Clock: &s.clock, Log: s.Env.Log, Domain: s.Env.Domain, Readers: s.Env.Readers, InMemory: s.Dir == ""}
+	s.log = localLog{Messages: st}
 	if err := s.configure(cfg); err != nil {
 		return errors.Join(err, st.Close())
 	}
-	s.agreedConfig = cfg
+	s.committedConfig = cfg
 	s.lead()
 	if err := s.recoverDedupe(s.clock.Read()); err != nil {
 		return errors.Join(err, st.Close())
@@ -74,7 +74,7 @@ func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
 		DiskFull: s.isDiskFull, MemorySizes: cfg.Storage == api.MemoryStorage,
 		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
 	}
-	if s.Copied { // the log of the group has what is not synced here
+	if s.Replicated { // the log of the group has what is not synced here
 		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.Identity
 		opt.Drain = func() func() { return s.drain.Await(s.inbox.signal, s.done) }
 	}
@@ -97,7 +97,7 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		s.transform = tr
 	}
 	if r := cfg.RePublish; r != nil {
-		rp, err := NewRepublishRule(r)
+		rp, err := newRepublishRule(r)
 		if err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ func (s *Stream) Serve(before ...*core.Subscription) error {
 	if !s.Config().AllowDirect {
 		return nil
 	}
-	subs, err := s.Env.Host.AnswerDirect(s, s.Name)
+	subs, err := s.Env.Host.ServeDirect(s, s.Name)
 	s.subs = append(s.subs, subs...)
 	return err
 }

@@ -8,8 +8,8 @@ func (s *Stream) Position() core.Position {
 	if s.events == nil {
 		return s.positionAt(s.Messages.State().Applied)
 	}
-	// In this order: a former leader raises agreedIndex when it has rolled back what it had beyond it.
-	agreed := s.agreedIndex.Load()
+	// In this order: a former leader raises committedIndex when it has rolled back what it had beyond it.
+	agreed := s.committedIndex.Load()
 	return s.positionAt(min(agreed, s.Messages.State().Applied))
 }
 
@@ -36,7 +36,7 @@ func (s *Stream) Snapshots() uint32 { return s.snapshots.Load() }
 func (s *Stream) acknowledge(reply, body []byte) {
 	var at core.Position
 	if s.Env.Clustered && s.Config().AllowDirect { // a replica that begins to answer later has this write
-		at = s.positionAt(s.agreed)
+		at = s.positionAt(s.committed)
 	}
 	s.publisher.PublishAck(core.IntentOutput, at, s.Env.Account, reply, nil, body)
 }

@@ -29,7 +29,7 @@ type publication struct {
 	rollup  store.Rollup
 	value   string // of a counter, for the acknowledgement
 	item    *item  // nil if the stream itself publishes
-	copied  bool   // from another stream: its headers are this server's
+	sourced bool   // from another stream: its headers are this server's
 	only    bool   // trace-only: check, and change nothing [T-41]
 }
 
@@ -179,8 +179,8 @@ func (s *Stream) skip(p *publication) {
 	if p.headers.MsgID != nil {
 		s.dedupe.Remember(s.dedupe.Last, s.last, s.clock.Now())
 	}
-	if s.isShared() {
-		s.notes = append(s.notes, Note{Kind: ID, ID: Row{ID: s.dedupe.Last, Seq: s.last, At: s.clock.Now()}})
+	if s.isReplicated() {
+		s.notes = append(s.notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.Last, Seq: s.last, At: s.clock.Now()}})
 	}
 	s.finish(p, &effect{kind: effectStored, seq: s.last}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 }
@@ -227,7 +227,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 	if h.Status {
 		hdr = headers.StripStatus(hdr)
 	}
-	if !p.copied {
+	if !p.sourced {
 		hdr = s.rememberTrace(p, events.StripHeader(hdr))
 	}
 	return hdr

@@ -20,8 +20,8 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	if err := s.configure(next); err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
-	if s.isShared() {
-		s.notes = append(s.notes, Note{Kind: Config, Config: next})
+	if s.isReplicated() {
+		s.notes = append(s.notes, note{Kind: noteConfig, Config: next})
 	}
 	for _, c := range s.consumers {
 		s.logFailure(c.FitReplicas(next))
@@ -84,7 +84,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if !found {
 		return api.ErrSequenceNotFound.With(seq)
 	}
-	if erase && s.Copied {
+	if erase && s.Replicated {
 		s.noteOwnErasure()
 	}
 	s.messagesRemoved(before)

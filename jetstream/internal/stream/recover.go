@@ -60,7 +60,7 @@ func (s *Stream) RecoverConsumers() error {
 	}
 	s.clock.Advance()
 	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); vfs.Short(err) && s.isShared() {
+		if err := s.recoverConsumer(dir, n); vfs.Short(err) && s.isReplicated() {
 			return err // another copy leads, and serves the consumer
 		} else if err != nil {
 			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)

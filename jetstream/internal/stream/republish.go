@@ -13,24 +13,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Rule is a stream's compiled republish setting. [J-91]
-type Rule struct {
+// republishRule is a stream's compiled republish setting. [J-91]
+type republishRule struct {
 	to          *subject.Transform
 	headersOnly bool
 }
 
-// NewRepublishRule compiles a republish setting.
-func NewRepublishRule(r *api.RePublish) (*Rule, error) {
+// newRepublishRule compiles a republish setting.
+func newRepublishRule(r *api.RePublish) (*republishRule, error) {
 	t, err := api.NewTransform(api.SubjectTransform{Source: r.Source, Destination: r.Destination})
 	if err != nil {
 		return nil, err
 	}
-	return &Rule{to: t, headersOnly: r.HeadersOnly}, nil
+	return &republishRule{to: t, headersOnly: r.HeadersOnly}, nil
 }
 
 // Apply returns the message to publish for one that a stream has stored; subj is nil if there is
 // none. before is the previous sequence on its subject.
-func (r *Rule) Apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
+func (r *republishRule) Apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
 	to, ok := r.to.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
 		return nil, nil, nil

@@ -115,7 +115,7 @@ func (s *Stream) EndRestored(last uint64) error {
 		return err
 	}
 	s.last = s.Messages.State().LastSeq
-	s.lastAgreed = s.last
+	s.lastCommitted = s.last
 	return nil
 }
 

@@ -23,7 +23,7 @@ func (s *Stream) keepsEverything() bool {
 // sharesMessages reports whether several consumers may need the same message: on an interest
 // stream, or on a work queue that is also mirrored or sourced. [J-27]
 func (s *Stream) sharesMessages() bool {
-	return s.Config().Retention == api.InterestRetention || s.isCopied()
+	return s.Config().Retention == api.InterestRetention || s.hasSourcingConsumers()
 }
 
 // Release implements consumer.Stream: it removes a message that a consumer is done with, unless
@@ -114,9 +114,9 @@ func (s *Stream) dropUseless(f *store.Filter, useless func(seq uint64, subj []by
 	s.messagesRemoved(before)
 }
 
-// ReleaseCopied releases the messages in [from, to), which a mirror or source has stored but not
+// ReleaseSourced releases the messages in [from, to), which a mirror or source has stored but not
 // acknowledged.
-func (s *Stream) ReleaseCopied(c *consumer.Consumer, from, to uint64) {
+func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
 	before := s.Messages.State()
@@ -132,10 +132,10 @@ func (s *Stream) ReleaseCopied(c *consumer.Consumer, from, to uint64) {
 	s.messagesRemoved(before)
 }
 
-// releaseCopied is ReleaseAll for a deleted sourcing consumer. A work queue without workers also
+// releaseSourced is ReleaseAll for a deleted sourcing consumer. A work queue without workers also
 // removes the messages that another sourcing consumer is done with, as it would have with that one
 // alone.
-func (s *Stream) releaseCopied(filters []string) {
+func (s *Stream) releaseSourced(filters []string) {
 	list := s.SortedConsumers()
 	if s.Config().Retention != api.WorkQueueRetention || s.ending || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
 		s.ReleaseAll(filters)
@@ -146,8 +146,8 @@ func (s *Stream) releaseCopied(filters []string) {
 	})
 }
 
-// isCopied reports whether the stream has sourcing consumers.
-func (s *Stream) isCopied() bool { return s.feeds > 0 }
+// hasSourcingConsumers reports whether the stream has sourcing consumers.
+func (s *Stream) hasSourcingConsumers() bool { return s.feeds > 0 }
 
 // isProcessed reports whether a worker is done with a message of a work queue.
 func (s *Stream) isProcessed(seq uint64, subj []byte) bool {

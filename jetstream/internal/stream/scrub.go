@@ -15,10 +15,10 @@ const (
 // ScrubBytes is how much is read per tick, over all streams.
 const ScrubBytes = 1 << 20
 
-// Scrub reads all messages of a store once a week, so that the store finds those that are damaged.
+// scrub reads all messages of a store once a week, so that the store finds those that are damaged.
 // Otherwise messages that are not read for years could be damaged unnoticed, until the other copies
 // are lost too. [J-66] [J-129]
-type Scrub struct {
+type scrub struct {
 	due  time.Time // the next pass, zero before the first tick
 	next uint64    // sequence
 	last store.Record
@@ -26,7 +26,7 @@ type Scrub struct {
 
 // Continue reads about budget bytes if a pass is due, and returns how many it has read. An error
 // ends the pass; damage is no error.
-func (c *Scrub) Continue(messages store.Stream, budget int) (read int, err error) {
+func (c *scrub) Continue(messages store.Stream, budget int) (read int, err error) {
 	now := time.Now()
 	if c.due.IsZero() {
 		c.due = now.Add(scrubDelay)
@@ -37,7 +37,7 @@ func (c *Scrub) Continue(messages store.Stream, budget int) (read int, err error
 	for read < budget {
 		seq, err := messages.Next(nil, c.next, &c.last)
 		if err != nil && !errors.Is(err, store.ErrLost) {
-			*c = Scrub{due: now.Add(scrubEvery)}
+			*c = scrub{due: now.Add(scrubEvery)}
 			if errors.Is(err, store.ErrNotFound) {
 				err = nil
 			}

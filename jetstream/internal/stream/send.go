@@ -11,15 +11,15 @@ import (
 // because a new leader might not have those changes. An unreplicated stream sends at once, and
 // replies after the commit.
 
-// isShared reports whether turns are agreed on with other copies.
-func (s *Stream) isShared() bool {
-	_, alone := s.log.(Local)
+// isReplicated reports whether turns are agreed on with other copies.
+func (s *Stream) isReplicated() bool {
+	_, alone := s.log.(localLog)
 	return !alone
 }
 
-// isAhead reports whether the stream has changes that are not agreed on yet.
-func (s *Stream) isAhead() bool {
-	return s.isShared() && (s.changed || len(s.notes) > 0 || s.agreed < s.index || s.appended < len(s.recs))
+// hasUncommitted reports whether the stream has changes that are not agreed on yet.
+func (s *Stream) hasUncommitted() bool {
+	return s.isReplicated() && (s.changed || len(s.notes) > 0 || s.committed < s.index || s.appended < len(s.recs))
 }
 
 // SendFor implements origin.Stream.
@@ -34,7 +34,7 @@ func (s *Stream) SendNow(subj, reply, deliver, header, payload []byte) bool {
 
 // Send implements consumer.Stream. The message never overtakes queued effects.
 func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
-	if !s.isShared() || len(s.effects)+len(s.waiting) == 0 {
+	if !s.isReplicated() || len(s.effects)+len(s.waiting) == 0 {
 		return s.SendNow(subj, reply, deliver, header, payload)
 	}
 	return s.sendLater(subj, reply, deliver, header, payload)
@@ -43,7 +43,7 @@ func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
 // Deliver implements consumer.Stream. A delivery that counts against max_deliver is sent only once
 // it is agreed on, so that a new leader cannot exceed the limit.
 func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []byte) bool {
-	if !counts || !s.isShared() {
+	if !counts || !s.isReplicated() {
 		return s.SendNow(subj, reply, deliver, header, payload)
 	}
 	return s.sendLater(subj, reply, deliver, header, payload)
@@ -70,7 +70,7 @@ func (s *Stream) Advise(subj, typ string, body func(events.Advisory) any) {
 			s.Env.Log.Errorf("JetStream event %s: %v", subj, err)
 		}
 	}
-	if s.isAhead() {
+	if s.hasUncommitted() {
 		s.effects = append(s.effects, effect{fn: publish})
 		return
 	}

@@ -24,4 +24,4 @@ func (s *Stream) refuses(c *api.StreamConfig, size int64) *api.Error {
 }
 
 // ExpectsMessages reports whether the next part that Install takes has messages.
-func (c *Copy) ExpectsMessages() bool { return c.target.ExpectsMessages() }
+func (sm *StateMachine) ExpectsMessages() bool { return sm.target.ExpectsMessages() }

@@ -22,37 +22,37 @@ import (
 // Stream is one stream. Its turns run in loop, or in Work on a client's goroutine.
 type Stream struct {
 	// Immutable after construction.
-	Env     *Env
-	Name    string
-	quoted  []byte // the name as JSON
-	Dir     string // of a file stream; "" for a memory stream
-	Created time.Time
-	Copied  bool // the stream is replicated, or about to be
+	Env        *Env
+	Name       string
+	quoted     []byte // the name as JSON
+	Dir        string // of a file stream; "" for a memory stream
+	Created    time.Time
+	Replicated bool // the stream is replicated, or about to be
 	// Identity is given to a new store, and is the same on all copies; 0 generates one.
 	Identity uint64
 	inbox    *inbox
 	quit     chan struct{} // closed to end the loop
 	done     chan struct{} // closed when it has ended
 	Messages store.Stream
-	log      Log // immutable once the store is open
+	log      entryLog // immutable once the store is open
 	// events are callbacks from the stream's Raft group, nil if it has none. The field is immutable
 	// once the goroutine runs.
 	events *queue.Queue[func()]
 	giveUp func(error) // makes a replicated stream step down
 
-	config      atomic.Pointer[api.StreamConfig] // immutable once stored
-	failed      atomic.Pointer[error]            // why the stream is read only, nil if it is not
-	used        atomic.Int64                     // bytes that count for the account
-	shown       atomic.Int64                     // consumers that users see
-	agreedIndex atomic.Uint64                    // index of the last turn that is agreed on, where there are copies
-	unopened    atomic.Pointer[[]string]         // the keys of offline, for health checks; nil for none
-	key         atomic.Uint64                    // the name in a core.Position; 0 until it is needed
-	snapshots   atomic.Uint32                    // see Snapshots
-	stopping    atomic.Bool
-	originCount atomic.Int64
-	savedIDs    atomic.Uint64 // the last sequence whose message id was saved
-	drain       Drain         // by which upkeep stops a leader for a moment
-	chores      chores
+	config         atomic.Pointer[api.StreamConfig] // immutable once stored
+	failed         atomic.Pointer[error]            // why the stream is read only, nil if it is not
+	used           atomic.Int64                     // bytes that count for the account
+	shown          atomic.Int64                     // consumers that users see
+	committedIndex atomic.Uint64                    // index of the last turn that is agreed on, where there are copies
+	unopened       atomic.Pointer[[]string]         // the keys of offline, for health checks; nil for none
+	key            atomic.Uint64                    // the name in a core.Position; 0 until it is needed
+	snapshots      atomic.Uint32                    // see Snapshots
+	stopping       atomic.Bool
+	sourceCount    atomic.Int64
+	savedIDs       atomic.Uint64 // the last sequence whose message id was saved
+	drain          drain         // by which upkeep stops a leader for a moment
+	maintenance    maintenance
 
 	busy sync.Mutex // held by whoever runs a turn, and so owns all below
 
@@ -68,10 +68,10 @@ type Stream struct {
 	scratch   store.Record // for loading
 	ack       []byte       // scratch for answers
 
-	changed bool   // something is staged in the store
-	index   uint64 // of the last turn that has changed anything
-	agreed  uint64 // of the last turn that is agreed on
-	dedupe  IDs    // message ids, those of messages that are gone too
+	changed   bool   // something is staged in the store
+	index     uint64 // of the last turn that has changed anything
+	committed uint64 // of the last turn that is agreed on
+	dedupe    msgIDs // message ids, those of messages that are gone too
 
 	broken error    // why this copy of a replicated stream cannot go on, see unlessBroken
 	halted error    // set by a panic, see guard
@@ -80,13 +80,13 @@ type Stream struct {
 	subsMu    sync.Mutex           // guards subs where the stream has copies
 	subs      []*core.Subscription // of the stream's subjects
 	transform *subject.Transform   // of incoming subjects, nil for none
-	republish *Rule                // nil for none
-	// agreedConfig is the configuration that all copies have, or are to have.
-	agreedConfig *api.StreamConfig
-	orphaned     bool         // a restart lost consumers that may have retained messages
-	ending       bool         // the stream is being deleted
-	consumerEnv  consumer.Env // of the consumers; immutable once the store is open
-	originEnv    source.Env   // of the origins; immutable once the store is open
+	republish *republishRule       // nil for none
+	// committedConfig is the configuration that all copies have, or are to have.
+	committedConfig *api.StreamConfig
+	orphaned        bool         // a restart lost consumers that may have retained messages
+	ending          bool         // the stream is being deleted
+	consumerEnv     consumer.Env // of the consumers; immutable once the store is open
+	sourceEnv       source.Env   // of the origins; immutable once the store is open
 
 	leading
 }
@@ -155,7 +155,7 @@ func (s *Stream) awaitWork() bool {
 
 // freeWork returns the part of the previous turn's memory that no effect still points to.
 func (s *Stream) freeWork() work {
-	if len(s.effects) > 0 && s.isShared() {
+	if len(s.effects) > 0 && s.isReplicated() {
 		return work{}
 	}
 	if n := len(s.waiting); n > 0 { // the chunks are returned once it is agreed on
@@ -167,7 +167,7 @@ func (s *Stream) freeWork() work {
 
 // endTurn flushes what the turn has sent, arranges the next wake-up and unlocks busy.
 func (s *Stream) endTurn() {
-	s.chores.pace.NoteActive()
+	s.maintenance.pace.NoteActive()
 	s.publisher.EndBatch()
 	if len(s.runnable) > 0 {
 		s.inbox.signal()
@@ -247,10 +247,10 @@ func (s *Stream) isStuck() bool {
 	if s.must = s.must || draining && s.changed; s.must || s.pause.Active() {
 		s.commitTurn()
 	}
-	if draining && !s.isAhead() {
+	if draining && !s.hasUncommitted() {
 		s.drain.NoteDone()
 	}
-	return s.must || draining || s.pause.Active() || s.agreed < s.index && s.Messages.(*file.Store).IsSegmentFull()
+	return s.must || draining || s.pause.Active() || s.committed < s.index && s.Messages.(*file.Store).IsSegmentFull()
 }
 
 // waitForGroup frees busy for a stream that is stuck. Its timers and consumers wait too: the next event of
@@ -290,7 +290,7 @@ func (s *Stream) runTurn() {
 		s.handle(it)
 	}
 	s.clock.Run()
-	s.copyWaiting()
+	s.storeWaitingSourced()
 	s.commitTurn()
 }
 
@@ -319,8 +319,8 @@ func (s *Stream) handle(it *item) {
 		}
 		s.publish(it)
 		return
-	case itemOrigin:
-		it.origin.Handle(&source.Message{Attempt: it.attempt, Answer: it.answer, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
+	case itemSource:
+		it.source.Handle(&source.Message{Attempt: it.attempt, Response: it.answer, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 		return
 	}
 	s.appendAccepted() // the item must see earlier publishes
@@ -348,7 +348,7 @@ func (s *Stream) deliver(budget int) {
 
 // commitDeliveries commits again if consumers of a replicated stream have queued deliveries.
 func (s *Stream) commitDeliveries() {
-	if len(s.effects) > 0 && s.isShared() {
+	if len(s.effects) > 0 && s.isReplicated() {
 		s.must = true
 		s.commitTurn()
 	}

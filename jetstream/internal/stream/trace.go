@@ -25,7 +25,7 @@ func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
 // deliveries are zero for events without a consumer.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
 	at := s.clock.Now() // the event keeps this time even if it is sent later
-	if s.Env.Lifecycle && s.isAhead() {
+	if s.Env.Lifecycle && s.hasUncommitted() {
 		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
 		kept.SetBody(m.Subject, m.Header, m.Payload)
 		s.effects = append(s.effects, effect{fn: func(err error) {

@@ -104,7 +104,7 @@ func (s *Store) endSegment() error {
 		return s.seal()
 	}
 	if s.active.end >= maxSegmentBytes {
-		return store.ErrAhead
+		return store.ErrUncommitted
 	}
 	return nil
 }
@@ -175,10 +175,10 @@ func (s *Store) rollback() error {
 	return s.fail(fmt.Errorf("of %d changes that were agreed on, %d can be read back", agreed, s.applied))
 }
 
-// Redo does what Changes has returned on another server, and commits it. Nothing may be
+// Apply does what Changes has returned on another server, and commits it. Nothing may be
 // staged or ahead. After an error nothing has changed. seen is called with each message that
 // comes, also with those that go again; it borrows them, and must not call the store.
-func (s *Store) Redo(applied uint64, changes []byte, seen func(m *store.Record)) error {
+func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if len(s.ahead) > 0 || s.batch.dirty {

@@ -68,7 +68,7 @@ func (a *agreement) lead(i int) error {
 func (a *agreement) follow(i int) error {
 	s := a.copies[i]
 	for n := int(s.State().Applied); n < len(a.log); n++ {
-		if err := s.Redo(uint64(n+1), a.log[n].changes, func(*store.Record) {}); err != nil {
+		if err := s.Apply(uint64(n+1), a.log[n].changes, func(*store.Record) {}); err != nil {
 			return fmt.Errorf("redo %d: %w", n+1, err)
 		}
 	}
@@ -167,7 +167,7 @@ func TestCopiesAgree(t *testing.T) {
 		}
 		err := a.lead(0)
 		for n := 0; n < 600 && err == nil; n++ {
-			if err = a.step(); errors.Is(err, store.ErrAhead) {
+			if err = a.step(); errors.Is(err, store.ErrUncommitted) {
 				err = a.leadAgain()
 			}
 		}
@@ -219,7 +219,7 @@ func TestHostileChanges(t *testing.T) {
 			if len(bad) > 0 {
 				bad[a.rng.IntN(len(bad))] ^= byte(1 + a.rng.IntN(255))
 			}
-			if a.copies[1].Redo(uint64(len(a.log)+1), bad, func(*store.Record) {}) != nil {
+			if a.copies[1].Apply(uint64(len(a.log)+1), bad, func(*store.Record) {}) != nil {
 				refused++
 				continue
 			}

@@ -15,22 +15,22 @@ import (
 // are open only while they are all being read.
 const maxOpenFiles = 64
 
-// Files opens the files of a folder when they are read and closes those idle for longest.
-type Files struct {
+// fileCache opens the files of a folder when they are read and closes those idle for longest.
+type fileCache struct {
 	fs  vfs.FS
 	dir string
 
 	// Guarded by mu.
 	mu   sync.Mutex
-	open []*File
+	open []*cachedFile
 	hand int
 }
 
-// NewFiles returns those of a folder.
-func NewFiles(fs vfs.FS, dir string) *Files { return &Files{fs: fs, dir: dir} }
+// newFileCache returns those of a folder.
+func newFileCache(fs vfs.FS, dir string) *fileCache { return &fileCache{fs: fs, dir: dir} }
 
-// File is one file that may or may not be open.
-type File struct {
+// cachedFile is one file that may or may not be open.
+type cachedFile struct {
 	Name string // immutable after construction
 
 	// Guarded by Files.mu.
@@ -41,7 +41,7 @@ type File struct {
 }
 
 // Acquire returns the open file; Release must follow.
-func (p *Files) Acquire(h *File) (vfs.File, error) {
+func (p *fileCache) Acquire(h *cachedFile) (vfs.File, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if h.file == nil {
@@ -57,13 +57,13 @@ func (p *Files) Acquire(h *File) (vfs.File, error) {
 }
 
 // Adopt sets the file of a handle, which is open already.
-func (p *Files) Adopt(h *File, f vfs.File) {
+func (p *fileCache) Adopt(h *cachedFile, f vfs.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.adoptLocked(h, f)
 }
 
-func (p *Files) adoptLocked(h *File, f vfs.File) {
+func (p *fileCache) adoptLocked(h *cachedFile, f vfs.File) {
 	h.file = f
 	if len(p.open) >= maxOpenFiles {
 		p.evictLocked()
@@ -73,7 +73,7 @@ func (p *Files) adoptLocked(h *File, f vfs.File) {
 
 // evictLocked closes one idle file: the next that was not used since the hand
 // passed it last.
-func (p *Files) evictLocked() {
+func (p *fileCache) evictLocked() {
 	for range 2 * len(p.open) {
 		p.hand = (p.hand + 1) % len(p.open)
 		h := p.open[p.hand]
@@ -85,7 +85,7 @@ func (p *Files) evictLocked() {
 	}
 }
 
-func (p *Files) closeLocked(h *File) {
+func (p *fileCache) closeLocked(h *cachedFile) {
 	if i := slices.Index(p.open, h); i >= 0 {
 		p.open[i] = p.open[len(p.open)-1]
 		p.open = p.open[:len(p.open)-1]
@@ -98,7 +98,7 @@ func (p *Files) closeLocked(h *File) {
 }
 
 // Release ends what Acquire has begun.
-func (p *Files) Release(h *File) {
+func (p *fileCache) Release(h *cachedFile) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h.readers--
@@ -108,7 +108,7 @@ func (p *Files) Release(h *File) {
 }
 
 // Retire closes the file as soon as its last reader is done.
-func (p *Files) Retire(h *File) {
+func (p *fileCache) Retire(h *cachedFile) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h.retired = true
@@ -118,7 +118,7 @@ func (p *Files) Retire(h *File) {
 }
 
 // Size returns the size of a file by its handle.
-func (p *Files) Size(h *File) (int64, error) {
+func (p *fileCache) Size(h *cachedFile) (int64, error) {
 	f, err := p.Acquire(h)
 	if err != nil {
 		return 0, err
@@ -128,7 +128,7 @@ func (p *Files) Size(h *File) (int64, error) {
 }
 
 // ReadAt reads from a file by its handle.
-func (p *Files) ReadAt(h *File, b []byte, off int64) (int, error) {
+func (p *fileCache) ReadAt(h *cachedFile, b []byte, off int64) (int, error) {
 	f, err := p.Acquire(h)
 	if err != nil {
 		return 0, err
@@ -139,7 +139,7 @@ func (p *Files) ReadAt(h *File, b []byte, off int64) (int, error) {
 }
 
 // Tidy closes the files that nobody has read since the last look.
-func (p *Files) Tidy() {
+func (p *fileCache) Tidy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := len(p.open) - 1; i >= 0; i-- {
@@ -152,7 +152,7 @@ func (p *Files) Tidy() {
 }
 
 // Open returns the number of files that are open.
-func (p *Files) Open() int {
+func (p *fileCache) Open() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.open)

@@ -6,38 +6,38 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// Pages keeps index pages, the recently used ones: a second chance clock
+// pageCache keeps index pages, the recently used ones: a second chance clock
 // over a fixed number of slots. Pages are immutable, so a reader may go on using
 // one that has been evicted.
-type Pages struct {
+type pageCache struct {
 	mu    sync.Mutex
 	limit int // of slots, which are made when they are needed: most stores of a server rest
 	slots []pageSlot
-	where map[PageKey]int
+	where map[pageKey]int
 	hand  int
 	// wanted is set when a page is asked for, until the next look of tidy.
 	wanted bool
 }
 
-// PageKey names a page.
-type PageKey struct {
+// pageKey names a page.
+type pageKey struct {
 	Index uint64 // unique, also after the index was rebuilt
 	Page  uint32
 }
 
 type pageSlot struct {
-	key  PageKey
+	key  pageKey
 	data []byte
 	used bool
 }
 
-// NewPages returns a cache for about so many bytes.
-func NewPages(bytes int) *Pages {
-	return &Pages{limit: max(16, bytes/format.PageBytes), where: map[PageKey]int{}}
+// newPageCache returns a cache for about so many bytes.
+func newPageCache(bytes int) *pageCache {
+	return &pageCache{limit: max(16, bytes/format.PageBytes), where: map[pageKey]int{}}
 }
 
 // Get returns a page, nil if it is not there.
-func (c *Pages) Get(k PageKey) []byte {
+func (c *pageCache) Get(k pageKey) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wanted = true
@@ -50,7 +50,7 @@ func (c *Pages) Get(k PageKey) []byte {
 }
 
 // Put keeps a page, which nobody changes any more.
-func (c *Pages) Put(k PageKey, data []byte) {
+func (c *pageCache) Put(k pageKey, data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, ok := c.where[k]; ok {
@@ -72,7 +72,7 @@ func (c *Pages) Put(k PageKey, data []byte) {
 }
 
 // Drop releases all pages.
-func (c *Pages) Drop() {
+func (c *pageCache) Drop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.where)
@@ -80,7 +80,7 @@ func (c *Pages) Drop() {
 }
 
 // Tidy forgets all pages if none was wanted since the last look.
-func (c *Pages) Tidy() {
+func (c *pageCache) Tidy() {
 	c.mu.Lock()
 	wanted := c.wanted
 	c.wanted = false

@@ -8,9 +8,9 @@ import (
 
 // The cache of pages has the size that it is given.
 func TestPageCacheIsBounded(t *testing.T) {
-	c := NewPages(32 * format.PageBytes)
+	c := newPageCache(32 * format.PageBytes)
 	for i := range 1000 {
-		k := PageKey{Index: uint64(i % 7), Page: uint32(i)}
+		k := pageKey{Index: uint64(i % 7), Page: uint32(i)}
 		c.Put(k, make([]byte, format.PageBytes))
 		if len(c.slots) > 32 || len(c.where) > 32 {
 			t.Fatalf("%d pages after %d", len(c.slots), i+1)

@@ -74,7 +74,7 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock stream directory %s: %w", opt.Dir, err)
 	}
-	s := &Store{opt: opt, cache: NewPages(0), files: NewFiles(readOnly{opt.FS}, opt.Dir)}
+	s := &Store{opt: opt, cache: newPageCache(0), files: newFileCache(readOnly{opt.FS}, opt.Dir)}
 	s.opt.FS = readOnly{opt.FS}
 	s.consumers = map[string]*consumer{}
 	r := &recoverer{s: s, report: &Recovery{}, files: map[uint64]*segment{}}
@@ -182,7 +182,7 @@ func (c *checker) problem(d Damage) *Damage {
 
 // index checks the pages of a segment's index.
 func (c *checker) index(g *segment) {
-	h := &File{Name: format.IndexName(g.id)}
+	h := &cachedFile{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
 	defer c.s.files.Retire(h)
 	for n := 0; ; n++ {
@@ -202,7 +202,7 @@ func (c *checker) index(g *segment) {
 
 // checkpoint checks the checkpoint file.
 func (c *checker) checkpoint() {
-	h := &File{Name: format.CheckpointName}
+	h := &cachedFile{Name: format.CheckpointName}
 	f, err := c.s.files.Acquire(h)
 	if errors.Is(err, vfs.ErrNotExist) {
 		return

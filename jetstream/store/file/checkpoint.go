@@ -141,7 +141,7 @@ func (s *Store) writeCheckpoint() error {
 // readCheckpoint fills the state from the checkpoint and the segments that the
 // recovery has found. On an error the state is in pieces.
 func (s *Store) readCheckpoint(r *recoverer) error {
-	h := &File{Name: format.CheckpointName}
+	h := &cachedFile{Name: format.CheckpointName}
 	f, err := s.files.Acquire(h)
 	if err != nil {
 		return err

@@ -55,7 +55,7 @@ func (s *Store) Quick() bool {
 // commit ends the batch and makes it as durable as the level says.
 func (s *Store) commit(applied uint64, level SyncLevel) error {
 	if len(s.ahead) > 0 {
-		return store.ErrAhead
+		return store.ErrUncommitted
 	}
 	if !s.batch.dirty {
 		if len(s.changed) == 0 && (applied == s.applied || s.active == nil) {
@@ -117,11 +117,11 @@ func (s *Store) finishBatchLocked(applied uint64) {
 	}
 	if s.batch.settled.Count > 0 {
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), s.batch.settled.List(math.MaxInt)))
-		s.batch.settled = Set{}
+		s.batch.settled = seqSet{}
 	}
 	if s.batch.lost.Count > 0 {
 		s.closeFrame(format.AppendRanges(s.openFrame(format.KindLost, 0), s.batch.lost.List(math.MaxInt)))
-		s.batch.lost = Set{}
+		s.batch.lost = seqSet{}
 	}
 	c := format.Commit{Start: uint32(s.batch.start), Applied: applied, Next: s.next, Floor: s.floor, Time: s.lastTime}
 	s.closeFrame(format.AppendCommit(s.openFrame(format.KindCommit, 0), &c))

@@ -37,12 +37,12 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 		s.mu.Unlock()
 	}
 	run, err := s.planMaintenance(budget)
-	if errors.Is(err, store.ErrAhead) && s.opt.Drain != nil {
+	if errors.Is(err, store.ErrUncommitted) && s.opt.Drain != nil {
 		resume := s.opt.Drain()
 		run, err = s.planMaintenance(budget)
 		resume()
 	}
-	if errors.Is(err, store.ErrAhead) {
+	if errors.Is(err, store.ErrUncommitted) {
 		return false, nil // the next call tries again
 	}
 	if err != nil || len(run) == 0 {
@@ -87,7 +87,7 @@ func (s *Store) planMaintenance(budget int64) ([]compactee, error) {
 	// unless they may be taken back. A stream of its own does not wait for a moment without
 	// any: busy consumers leave none.
 	if s.batch.dirty || len(s.ahead) > 0 || s.opt.Replicated && len(s.changed) > 0 {
-		return nil, store.ErrAhead
+		return nil, store.ErrUncommitted
 	}
 	if err := s.seal(); err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (s *Store) newCompaction(run []compactee) (*compaction, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &segment{id: h.ID, base: h.Base, lastSeq: last.lastSeq, file: &File{Name: format.SegmentName(h.ID)}, head: h, codec: codec}
+	g := &segment{id: h.ID, base: h.Base, lastSeq: last.lastSeq, file: &cachedFile{Name: format.SegmentName(h.ID)}, head: h, codec: codec}
 	s.mu.RLock()
 	older := len(s.segs) > 0 && s.segs[0] != first
 	s.mu.RUnlock()

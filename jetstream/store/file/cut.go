@@ -47,7 +47,7 @@ func (r *recoverer) beginAnew() error {
 	r.damage(Damage{File: format.SegmentName(r.order[0].head.Previous), What: "segment is missing"})
 	s.retireAll()
 	s.forgetAll()
-	r.suspect, r.hole, r.rawFloor = Set{}, nil, 0
+	r.suspect, r.hole, r.rawFloor = seqSet{}, nil, 0
 	return r.leaveOut(0)
 }
 

@@ -178,7 +178,7 @@ func (c *compaction) finishHealingLocked() {
 func (r *recoverer) standIn(g *segment) {
 	s := r.s
 	r.damage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
-	g.file, g.kept, g.head.Stream = &File{Name: format.SegmentName(g.id)}, true, s.stream
+	g.file, g.kept, g.head.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.stream
 	if n := len(s.segs); n > 0 {
 		g.head.Previous, g.head.PreviousEnd = s.segs[n-1].head.Last, s.segs[n-1].end
 	}

@@ -64,7 +64,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 		t.Helper()
 		index++
 		changes, err := leader.Changes(index)
-		if err = errors.Join(err, leader.Release(index), s.Redo(index, changes, func(*store.Record) {})); err != nil {
+		if err = errors.Join(err, leader.Release(index), s.Apply(index, changes, func(*store.Record) {})); err != nil {
 			t.Fatal(err)
 		}
 		return changes
@@ -94,7 +94,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 	if more, err := s.Maintain(0); !more || err != nil {
 		t.Fatalf("no segment was written anew: %v", err)
 	}
-	if err := s.Redo(index, removal, func(*store.Record) {}); err != nil {
+	if err := s.Apply(index, removal, func(*store.Record) {}); err != nil {
 		t.Fatal(err)
 	}
 	got, want := s.State(), leader.State()

@@ -56,7 +56,7 @@ func (s *Store) settled() error {
 		return err
 	}
 	if len(s.ahead) > 0 || s.batch.dirty || len(s.changed) > 0 {
-		return store.ErrAhead
+		return store.ErrUncommitted
 	}
 	if s.lost.Count > 0 {
 		return store.ErrLost
@@ -116,7 +116,7 @@ func (s *Store) RemoveGone(gone []byte) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if len(s.ahead) > 0 || s.batch.dirty {
-		return fmt.Errorf("remove what is gone: %w", store.ErrAhead)
+		return fmt.Errorf("remove what is gone: %w", store.ErrUncommitted)
 	}
 	if err := s.prepareToRemove(); err != nil {
 		return err
@@ -157,7 +157,7 @@ func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, er
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	unsettled := s.settled()
-	if unsettled != nil && (!errors.Is(unsettled, store.ErrAhead) || s.lost.Count > 0) {
+	if unsettled != nil && (!errors.Is(unsettled, store.ErrUncommitted) || s.lost.Count > 0) {
 		return nil, 0, unsettled
 	}
 	var r store.Record

@@ -19,16 +19,16 @@ var indexCount atomic.Uint64
 // immutable after construction.
 type index struct {
 	unique uint64 // identity in the page cache
-	file   *File
-	files  *Files
-	cache  *Pages
+	file   *cachedFile
+	files  *fileCache
+	cache  *pageCache
 	aead   cipher.AEAD
 	format.IndexHeader
 }
 
 // page reads one page's contents.
 func (x *index) page(n int) ([]byte, error) {
-	key := PageKey{Index: x.unique, Page: uint32(n)}
+	key := pageKey{Index: x.unique, Page: uint32(n)}
 	if p := x.cache.Get(key); p != nil {
 		return p, nil
 	}
@@ -102,7 +102,7 @@ func (x *index) find(hash uint64) (first, count int, err error) {
 
 // openIndex opens the index of a segment if it is the right one.
 func (s *Store) openIndex(g *segment) (*index, error) {
-	h := &File{Name: format.IndexName(g.id)}
+	h := &cachedFile{Name: format.IndexName(g.id)}
 	b := make([]byte, format.PageBytes)
 	if _, err := s.files.ReadAt(h, b, 0); err != nil {
 		s.files.Retire(h)

@@ -74,7 +74,7 @@ type recoverer struct {
 	report   *Recovery
 	files    map[uint64]*segment // by number
 	order    []*segment
-	suspect  Set     // damaged, unless it turns out to have been removed
+	suspect  seqSet  // damaged, unless it turns out to have been removed
 	hole     *Damage // the damage whose sequences are not known yet
 	single   bool    // it is one message
 	rawFloor uint64  // floor of the last commit
@@ -223,7 +223,7 @@ func (r *recoverer) readHeaders() error {
 // readHeader opens one segment; nil if it is not part of the log.
 func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	s := r.s
-	h := &File{Name: name}
+	h := &cachedFile{Name: name}
 	b := make([]byte, format.DataStart)
 	n, err := s.files.ReadAt(h, b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -275,7 +275,7 @@ func (r *recoverer) replayLost(first, last uint64) {
 			s.loseLocked(g, seq, off)
 		}
 	}
-	s.batch.lost = Set{}
+	s.batch.lost = seqSet{}
 	s.lost.Add(first, last)
 }
 

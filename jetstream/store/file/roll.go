@@ -59,7 +59,7 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &segment{head: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &File{Name: name}, codec: codec, end: format.DataStart}
+	g := &segment{head: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &cachedFile{Name: name}, codec: codec, end: format.DataStart}
 	tmp := s.path(name + format.TempSuffix)
 	if err := metafile.RemoveOwn(s.opt.FS, tmp); err != nil {
 		return nil, err

@@ -18,7 +18,7 @@ type segment struct {
 	head  format.Header
 	id    uint64
 	base  uint64
-	file  *File
+	file  *cachedFile
 	codec format.Codec
 
 	// end is where the log ends in it, staged frames included.

@@ -8,25 +8,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Set keeps sequences as sorted, separate ranges: few of them. The zero Set is empty.
-type Set struct {
+// seqSet keeps sequences as sorted, separate ranges: few of them. The zero Set is empty.
+type seqSet struct {
 	Ranges []store.SeqRange
 	Count  uint64 // of sequences
 }
 
 // At finds the first range that ends at or after seq.
-func (s *Set) At(seq uint64) int {
+func (s *seqSet) At(seq uint64) int {
 	return sort.Search(len(s.Ranges), func(i int) bool { return s.Ranges[i].Last >= seq })
 }
 
 // Has reports whether a sequence is in the set.
-func (s *Set) Has(seq uint64) bool {
+func (s *seqSet) Has(seq uint64) bool {
 	i := s.At(seq)
 	return i < len(s.Ranges) && s.Ranges[i].First <= seq
 }
 
 // Add puts in a range; what is there already is not counted again.
-func (s *Set) Add(first, last uint64) {
+func (s *seqSet) Add(first, last uint64) {
 	if first > last || first == 0 {
 		return
 	}
@@ -42,7 +42,7 @@ func (s *Set) Add(first, last uint64) {
 }
 
 // Remove takes a range out.
-func (s *Set) Remove(first, last uint64) {
+func (s *seqSet) Remove(first, last uint64) {
 	for i := s.At(first); i < len(s.Ranges) && s.Ranges[i].First <= last; {
 		r := s.Ranges[i]
 		var keep []store.SeqRange
@@ -59,7 +59,7 @@ func (s *Set) Remove(first, last uint64) {
 }
 
 // List enumerates at most n sequences.
-func (s *Set) List(n int) (seqs []uint64) {
+func (s *seqSet) List(n int) (seqs []uint64) {
 	for _, r := range s.Ranges {
 		for seq := r.First; len(seqs) < n; seq++ {
 			seqs = append(seqs, seq)

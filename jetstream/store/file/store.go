@@ -17,8 +17,8 @@ type Store struct {
 	// Immutable after construction.
 	opt    Options
 	unlock func() error
-	files  *Files
-	cache  *Pages
+	files  *fileCache
+	cache  *pageCache
 
 	lastSync atomic.Int64 // Unix nanoseconds
 	compress atomic.Bool  // see SetCompress
@@ -94,7 +94,7 @@ type state struct {
 
 	withHeaders uint64 // the sum over segs
 
-	lost      Set
+	lost      seqSet
 	lostBytes uint64
 	missed    map[string]uint64 // the newest message of a subject, where that is lost
 
@@ -133,8 +133,8 @@ type batch struct {
 	dirty   bool
 	removed []uint64
 	erase   []erasure
-	lost    Set // found unreadable since the last commit
-	settled Set // were lost, and nobody misses them any more
+	lost    seqSet // found unreadable since the last commit
+	settled seqSet // were lost, and nobody misses them any more
 }
 
 // erasure is a message to blank once its removal is durable.
@@ -161,8 +161,8 @@ func Open(opt Options) (*Store, error) {
 		return nil, fmt.Errorf("lock stream directory %s: %w", opt.Dir, err)
 	}
 	s := &Store{
-		opt: opt, unlock: unlock, cache: NewPages(opt.CacheBytes),
-		files: NewFiles(opt.FS, opt.Dir),
+		opt: opt, unlock: unlock, cache: newPageCache(opt.CacheBytes),
+		files: newFileCache(opt.FS, opt.Dir),
 	}
 	s.compress.Store(opt.Compress)
 	s.state.consumers = map[string]*consumer{}

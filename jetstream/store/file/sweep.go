@@ -40,7 +40,7 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 	s.maintains.Lock()
 	defer s.maintains.Unlock()
 	plan, err := s.planSweep(w)
-	if errors.Is(err, store.ErrAhead) && s.opt.Drain != nil {
+	if errors.Is(err, store.ErrUncommitted) && s.opt.Drain != nil {
 		resume := s.opt.Drain()
 		plan, err = s.planSweep(w)
 		resume()
@@ -74,7 +74,7 @@ func (s *Store) planSweep(w *Sweep) ([]compactee, error) {
 		return nil, err
 	}
 	if s.batch.dirty || len(s.ahead) > 0 || s.opt.Replicated && len(s.changed) > 0 || s.spoiled != nil {
-		return nil, store.ErrAhead
+		return nil, store.ErrUncommitted
 	}
 	s.mu.RLock()
 	if w.below == 0 {

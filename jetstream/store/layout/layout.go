@@ -72,8 +72,8 @@ func digest(name string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// AccountFolder returns what an account's folder is called beside others.
-func AccountFolder(names []string, account string) string {
+// AccountDir returns what an account's folder is called beside others.
+func AccountDir(names []string, account string) string {
 	name, apart := FileName(account), DistinctFileName(account)
 	if !slices.Contains(names, name) && slices.ContainsFunc(names, func(other string) bool { return other == apart || strings.EqualFold(other, name) }) {
 		return apart
@@ -107,8 +107,8 @@ type PlacedMeta struct {
 	StreamMeta
 	Folder string `json:"folder,omitempty"` // its name, unless that is the stream's
 	Group  string `json:"group,omitempty"`  // that the copies of the stream form, "" for one copy
-	// Former is there while the copy waits for others that a cluster of nats-servers had.
-	Former *Former `json:"former,omitempty"`
+	// Migrated is there while the copy waits for others that a cluster of nats-servers had.
+	Migrated *Migrated `json:"former,omitempty"`
 }
 
 // WriteStream saves what is stored about a stream in its folder dir. group is its Raft group, "" for
@@ -224,15 +224,15 @@ func Clear(fs vfs.FS, dir string, marks ...string) error {
 	return nil
 }
 
-// ReferenceDirs are what a nats-server calls its own folders in that of an account.
-var ReferenceDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
+// NATSDirs are what a nats-server calls its own folders in that of an account.
+var NATSDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
 
-// FreeFolder returns the first candidate for a stream's folder in parent that holds nothing, is not
-// one of ReferenceDirs, and for whose name inUse returns false.
-func FreeFolder(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
+// FreeDir returns the first candidate for a stream's folder in parent that holds nothing, is not
+// one of NATSDirs, and for whose name inUse returns false.
+func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
 	for i := range MaxCandidates {
 		name := Candidate(stream, i)
-		if slices.ContainsFunc(ReferenceDirs, func(other string) bool { return strings.EqualFold(name, other) }) || inUse(name) {
+		if slices.ContainsFunc(NATSDirs, func(other string) bool { return strings.EqualFold(name, other) }) || inUse(name) {
 			continue
 		}
 		dir := path.Join(parent, name)

@@ -27,9 +27,9 @@ func SalvageSubjects(fs vfs.FS, dir string) []string {
 	return nil
 }
 
-// SetAside gives a folder, if it is there, a name that no stream's has, and returns that.
-func SetAside(fs vfs.FS, dir string) (aside string, err error) {
-	aside = dir + asideMark + strconv.FormatInt(time.Now().UnixNano(), 36)
+// Quarantine gives a folder, if it is there, a name that no stream's has, and returns that.
+func Quarantine(fs vfs.FS, dir string) (aside string, err error) {
+	aside = dir + quarantineMark + strconv.FormatInt(time.Now().UnixNano(), 36)
 	if err := fs.Rename(dir, aside); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return "", err
 	}

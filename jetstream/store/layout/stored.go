@@ -22,7 +22,7 @@ type Stored struct {
 // ListStored returns the streams of an account. root has the directories of all accounts.
 func ListStored(fs vfs.FS, root, account string) (list []Stored) {
 	accounts, _ := fs.List(root) // there may be none
-	dir := path.Join(root, AccountFolder(accounts, account))
+	dir := path.Join(root, AccountDir(accounts, account))
 	names, _ := fs.List(dir)
 	for _, name := range names {
 		if s, ok := ReadStored(fs, path.Join(dir, name), account); ok {
@@ -42,24 +42,24 @@ func ReadStored(fs vfs.FS, dir, account string) (s Stored, ok bool) {
 	return Stored{Name: m.Name, Dir: dir, ID: Identity(account, m.Name, m.Created), Group: m.Group}, true
 }
 
-// Aside is a directory that was quarantined. Its Name and ID are "" if its configuration cannot be read.
-type Aside struct {
+// Quarantined is a directory that was quarantined. Its Name and ID are "" if its configuration cannot be read.
+type Quarantined struct {
 	Stored
 	Since time.Time
 }
 
-// ListAsides returns the directories of an account that SetAside has made, and that still have their names.
-func ListAsides(fs vfs.FS, root, account string) (list []Aside) {
+// ListQuarantined returns the directories of an account that Quarantine has made, and that still have their names.
+func ListQuarantined(fs vfs.FS, root, account string) (list []Quarantined) {
 	accounts, _ := fs.List(root) // there may be none
-	dir := path.Join(root, AccountFolder(accounts, account))
+	dir := path.Join(root, AccountDir(accounts, account))
 	names, _ := fs.List(dir)
 	for _, name := range names {
-		_, stamp, found := strings.Cut(name, asideMark)
+		_, stamp, found := strings.Cut(name, quarantineMark)
 		if !found {
 			continue
 		}
 		nanos, err := strconv.ParseInt(stamp, 36, 64)
-		a := Aside{Stored{Dir: path.Join(dir, name)}, time.Unix(0, nanos)}
+		a := Quarantined{Stored{Dir: path.Join(dir, name)}, time.Unix(0, nanos)}
 		if err != nil || Look(fs, a.Dir) != HoldsStream {
 			continue
 		}

@@ -42,8 +42,8 @@ type purge struct {
 
 // stageWrite adds a record to the next batch, or only the log's state if r is nil.
 func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
-	w := write{log: l.name, record: r, content: content{anew: l.anew, base: l.base, state: l.state}}
-	l.anew = false
+	w := write{log: l.name, record: r, content: content{reset: l.reset, base: l.base, state: l.state}}
+	l.reset = false
 	if r != nil {
 		w.content.entries = r.entries
 	}

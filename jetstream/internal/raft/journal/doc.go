@@ -37,5 +37,5 @@
 //
 // The end of a journal may be torn, because it was never confirmed. Any other damage is ErrDamaged:
 // for a member that votes, a log that has silently lost confirmed entries is worse than no log.
-// SetAside then makes room for a new journal and keeps the old one.
+// Quarantine then makes room for a new journal and keeps the old one.
 package journal

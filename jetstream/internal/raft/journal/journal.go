@@ -230,9 +230,9 @@ func (j *Journal) readEntries(r *record) ([]Entry, error) {
 	return c.entries[:len(r.entries)], nil
 }
 
-// SetAside renames the folder of a journal that must not be used any more, so that a new
+// Quarantine renames the folder of a journal that must not be used any more, so that a new
 // one can be made there. It returns the new name.
-func SetAside(fs vfs.FS, dir string) (string, error) {
+func Quarantine(fs vfs.FS, dir string) (string, error) {
 	for n := 1; ; n++ {
 		to := fmt.Sprintf("%s.old-%d", dir, n)
 		if _, err := fs.List(to); errors.Is(err, vfs.ErrNotExist) {

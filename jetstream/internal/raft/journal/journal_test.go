@@ -92,7 +92,7 @@ func TestLogsComeBack(t *testing.T) {
 	step(b.Append(nil))
 	step(flush(j))
 	step(a.Append(entries(3, 2, "other", "four"))) // takes the place of three
-	step(a.Cut(1, []byte("cut")))
+	step(a.Compact(1, []byte("cut")))
 	step(flush(j))
 	gone := mustCreate(t, j, "gone")
 	step(gone.Append(entries(1, 1, "x")))
@@ -115,7 +115,7 @@ func TestLogsComeBack(t *testing.T) {
 	if j.Log("gone") != nil || len(j.Names()) != 2 {
 		t.Errorf("logs are %q, the removed one is back", j.Names())
 	}
-	if _, err := j.Log("a").Entries(1, 2, 100); !errors.Is(err, ErrCut) {
+	if _, err := j.Log("a").Entries(1, 2, 100); !errors.Is(err, ErrCompacted) {
 		t.Errorf("reading what was cut: %v", err)
 	}
 	if err := j.Log("a").Append(entries(9, 2, "gap")); err == nil {
@@ -193,7 +193,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return nil
 	})
-	if err := errors.Join(l.Append(entries(2, 1, "two")), l.Cut(1, nil)); err != nil {
+	if err := errors.Join(l.Append(entries(2, 1, "two")), l.Compact(1, nil)); err != nil {
 		t.Fatal(err)
 	}
 	b := j.Take()
@@ -248,7 +248,7 @@ func TestDamageIsNoticed(t *testing.T) {
 	if noticed == 0 {
 		t.Error("no damage was noticed")
 	}
-	to, err := SetAside(disk, "journal")
+	to, err := Quarantine(disk, "journal")
 	if err != nil || to != "journal.old-1" {
 		t.Fatalf("set aside as %q: %v", to, err)
 	}
@@ -345,7 +345,7 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 			x.base = x.entries[n-1].Mark
 		}
 		x.entries = x.entries[n:]
-		err = l.Cut(x.base.Index, []byte(state))
+		err = l.Compact(x.base.Index, []byte(state))
 	case k < 18:
 		x = modelLog{base: Mark{x.last().Index + uint64(rng.IntN(5)), x.last().Term + 1}}
 		if rng.IntN(3) == 0 {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ErrCut is returned for entries that were cut from the log.
-var ErrCut = errors.New("entries were cut from the log")
+// ErrCompacted is returned for entries that were cut from the log.
+var ErrCompacted = errors.New("entries were cut from the log")
 
 // Log is one log of a journal. It belongs to the journal's goroutine.
 type Log struct {
@@ -17,7 +17,7 @@ type Log struct {
 	name    string
 	state   []byte
 	base    Mark // the last entry that was cut
-	anew    bool // the next record says that nothing before it counts
+	reset   bool // the next record says that nothing before it counts
 	records []*record
 }
 
@@ -98,7 +98,7 @@ func (l *Log) findRecord(index uint64) int {
 // least one. Their data must not be changed.
 func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 	if first <= l.base.Index {
-		return nil, ErrCut
+		return nil, ErrCompacted
 	}
 	if last > l.Last().Index || first > last {
 		return nil, fmt.Errorf("log %s has no entries %d to %d", l.name, first, last)
@@ -196,8 +196,8 @@ func (l *Log) dropRecords(i, j int) {
 	l.records = slices.Delete(l.records, i, j)
 }
 
-// Cut forgets the entries up to an index, and sets the state.
-func (l *Log) Cut(index uint64, state []byte) error {
+// Compact forgets the entries up to an index, and sets the state.
+func (l *Log) Compact(index uint64, state []byte) error {
 	term, ok := l.Term(index)
 	if !ok {
 		return fmt.Errorf("log %s: cut at %d, which it does not have", l.name, index)
@@ -226,7 +226,7 @@ func (l *Log) Reset(base Mark, state []byte) error {
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state
 	l.journal.stagePurge(l)
-	l.anew = true
+	l.reset = true
 	return l.Append(nil)
 }
 
@@ -238,7 +238,7 @@ func (l *Log) replayRecord(c *content, seq uint64) error {
 		first = c.entries[0].Index
 	}
 	switch {
-	case c.anew:
+	case c.reset:
 		l.dropRecords(0, len(l.records))
 		l.base = c.base
 	case c.base.Index > l.base.Index, c.base.Index == l.base.Index && l.base.Term == 0:

@@ -43,7 +43,7 @@ type Entry struct {
 
 // content is what a record says.
 type content struct {
-	anew    bool
+	reset   bool
 	base    Mark
 	state   []byte
 	entries []Entry
@@ -62,7 +62,7 @@ func maxRecordBytes(c *content) int {
 func appendRecord(b []byte, c *content) []byte {
 	u := binary.AppendUvarint
 	b = append(b, recordVersion, 0)
-	if c.anew {
+	if c.reset {
 		b[len(b)-1] = 1
 	}
 	b = u(u(b, c.base.Index), c.base.Term)
@@ -86,7 +86,7 @@ func parseRecord(b []byte) (content, error) {
 		return content{}, errRecord
 	}
 	v := store.Varints{Rest: b[1:]}
-	c := content{anew: v.Byte() != 0, base: Mark{v.Uint(), v.Uint()}}
+	c := content{reset: v.Byte() != 0, base: Mark{v.Uint(), v.Uint()}}
 	c.state = v.Bytes(v.Count(1))
 	first := v.Uint()
 	n := v.Count(leastEntry)

@@ -75,7 +75,7 @@ func (j *Journal) sweepLocked() (err error) {
 		return nil
 	}
 	j.sweeper.wanted.Store(true)
-	if errors.Is(err, store.ErrAhead) { // a batch waits for room on the disk
+	if errors.Is(err, store.ErrUncommitted) { // a batch waits for room on the disk
 		return nil
 	}
 	return fmt.Errorf("sweep journal: %w", err)

@@ -40,7 +40,7 @@ func TestExpunge(t *testing.T) {
 			check(other.Append(entries(1, 1, strings.Repeat("x", 10_000))))
 			check(flush(j))
 			for cut := range uint64(3) {
-				check(l.Cut(cut, nil))
+				check(l.Compact(cut, nil))
 				if got := l.Expunge(1); got != (cut == 2) {
 					t.Errorf("after a cut at %d Expunge returns %v", cut, got)
 				}

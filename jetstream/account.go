@@ -1,0 +1,237 @@
+package jetstream
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// account is an account with JetStream enabled.
+type account struct {
+	// Immutable after construction.
+	engine    *Engine
+	core      *core.Account
+	name      string
+	quit      chan struct{} // closed when JetStream stops for the account
+	streamEnv *stream.Env   // of its streams
+
+	findDir sync.Once // finds dir
+	dir     string    // of its file streams; use folder
+
+	used                rpc.Meter
+	unreplicated        rpc.Meter // what the replicas of streams that are being restored will take
+	apiTotal, apiErrors atomic.Uint64
+
+	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
+	// before mu.
+	change    sync.Mutex
+	restoring map[string]bool // names of streams that are being restored; guarded by change
+	restores  group.Group
+	uploads   atomic.Int32 // restores that are running
+
+	mu      sync.RWMutex // guards the fields below
+	limits  api.AccountLimits
+	tiers   Tiers // nil for none; limits are those of R1 otherwise
+	streams map[string]*stream.Stream
+	offline map[string]string // streams that are not served, and why
+	foreign []string          // what is in the account's folder and not midge's, and why it is left alone
+	subs    []*core.Subscription
+}
+
+func newAccount(e *Engine, ca *core.Account) *account {
+	acc := &account{
+		engine: e, core: ca, name: ca.Name(), limits: api.Unlimited, quit: make(chan struct{}),
+		streams: make(map[string]*stream.Stream), offline: make(map[string]string),
+	}
+	o := &e.opts
+	acc.streamEnv = &stream.Env{
+		Options: stream.Options{
+			FS: o.FS, Wall: o.Wall, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
+			Clustered: e.isClustered(), FullAddresses: o.FullAddresses, Lifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
+			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
+		},
+		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, Halted: acc.reopenHalted,
+		Readers: source.NewReaders(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), Folder: acc.directory}),
+	}
+	return acc
+}
+
+// stream finds a stream, nil if there is none.
+func (acc *account) stream(name string) *stream.Stream {
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	return acc.streams[name]
+}
+
+// registerStream makes a stream one of the account's.
+func (acc *account) registerStream(s *stream.Stream) {
+	acc.mu.Lock()
+	acc.streams[s.Name] = s
+	acc.mu.Unlock()
+	acc.engine.standby.NoteStreams()
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		ce.allAssigned.Store(false)
+	}
+}
+
+// list returns the streams by name.
+func (acc *account) list() []*stream.Stream {
+	return slices.SortedFunc(slices.Values(acc.listUnsorted()), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// listUnsorted is list for what runs each second: sorting thousands of streams would take longest.
+func (acc *account) listUnsorted() []*stream.Stream {
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	return slices.AppendSeq(make([]*stream.Stream, 0, len(acc.streams)), maps.Values(acc.streams))
+}
+
+// anyStream reports whether f is true of a stream. It does not sort as list does, which would
+// take longest where there are thousands.
+func (acc *account) anyStream(f func(s *stream.Stream) bool) bool {
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	for _, s := range acc.streams {
+		if f(s) {
+			return true
+		}
+	}
+	return false
+}
+
+// AddUsage implements stream.Host.
+func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
+	acc.used.Add(c, by)
+	if c.Storage == api.MemoryStorage {
+		acc.engine.memory.Add(by)
+	} else {
+		acc.engine.disk.Add(by)
+	}
+}
+
+// Refuses implements stream.Host. In a tier a message counts once, whatever its number of copies. [J-25]
+// [JC-65]
+func (acc *account) Refuses(c *api.StreamConfig, size int64) *api.Error {
+	return acc.checkStorage(c, size, func(tier int) int64 {
+		if ce := acc.engine.cluster.Load(); ce != nil {
+			return ce.elsewhere.OfAccount(acc.name, tier).Of(c.Storage)
+		}
+		return 0
+	})
+}
+
+// checkStorage returns an error if size more bytes exceed a limit of the server or the account.
+// elsewhere returns the account's bytes in a tier that are not on this server.
+func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
+	if acc.engine.isFull(c.Storage, size) {
+		return api.ErrInsufficientResources
+	}
+	l, tier := acc.limitsOf(c.Replicas)
+	if l.Bytes(c.Storage) < 0 {
+		return nil
+	}
+	stored := (acc.used.Here(tier).Of(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
+	if stored+size > l.Bytes(c.Storage) {
+		return api.ErrAccountResourcesExceeded
+	}
+	return nil
+}
+
+// reservedHere adds up what streams on this server have reserved.
+func (acc *account) reservedHere(s api.Storage) int64 {
+	n := int64(0)
+	for _, st := range acc.listUnsorted() {
+		if c := st.Config(); c.Storage == s && c.MaxBytes > 0 {
+			n += c.MaxBytes
+		}
+	}
+	return n
+}
+
+// stop ends the account's streams.
+func (acc *account) stop() {
+	close(acc.quit)
+	acc.restores.Wait()
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	acc.mu.Lock()
+	streams := acc.streams
+	acc.streams = make(map[string]*stream.Stream)
+	subs := acc.subs
+	acc.subs = nil
+	acc.mu.Unlock()
+	for _, sub := range subs {
+		acc.core.Unhandle(sub)
+	}
+	for _, s := range streams {
+		acc.leaveGroup(s, false)
+		s.StopServing()
+		s.EndPulls()
+		s.Stop()
+		if err := s.Messages.Close(); err != nil {
+			acc.engine.log.Errorf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
+		}
+		s.ReturnQuota()
+	}
+}
+
+// usageHere returns what the account holds on this server in a tier, or in all for tier 0.
+func (acc *account) usageHere(tier int) api.Usage {
+	stored, coming := acc.used.Here(tier), acc.unreplicated.Here(tier)
+	for i := range stored {
+		stored[i] += coming[i]
+	}
+	u := api.Usage{Memory: uint64(max(stored.Of(api.MemoryStorage), 0)), Storage: uint64(max(stored.Of(api.FileStorage), 0))}
+	for _, s := range acc.list() {
+		if u.AddStream(s.Config(), tier) {
+			u.Consumers += s.NumVisible()
+		}
+	}
+	return u
+}
+
+// NoteRefused implements stream.Host.
+func (acc *account) NoteRefused(why error) { acc.engine.reserve.Refuse(why) }
+
+// serve subscribes to $JS.API.> in the account itself; see ignoreRequest.
+func (acc *account) serve() error {
+	sub, err := acc.core.HandlePrivate(api.Prefix+">", acc.engine.ignoreRequest)
+	if err != nil {
+		return err
+	}
+	acc.mu.Lock()
+	defer acc.mu.Unlock()
+	acc.subs = append(acc.subs, sub)
+	return nil
+}
+
+// newStream makes a new stream, which has a folder, if it needs one, and no store yet.
+func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
+	dir := ""
+	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 { // copies have to find what they had
+		if r := acc.engine.reserve; r.IsFull() && (cfg.Replicas <= 1 || !r.Takes(newReplicaBytes)) {
+			return nil, errDiskFull
+		}
+		var err error
+		if dir, err = acc.locateDir(cfg.Name); err != nil {
+			return nil, err
+		}
+	}
+	created := time.Now().UTC()
+	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) { // by another server's clock
+		created = old.Created.Add(time.Nanosecond) // positions are ordered by it [JC-83]
+	}
+	return stream.New(acc.streamEnv, cfg, created, dir), nil
+}

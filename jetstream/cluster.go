@@ -1,0 +1,393 @@
+package jetstream
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+// If cluster_size is set, all servers of a system serve streams and keep one list of them
+// (jetstream/internal/cluster). The leader of the list decides where a new stream goes, and checks that no
+// two streams have a name or subject in common; the servers that have the stream do the rest.
+
+// clusterEngine is this server's part in that.
+type clusterEngine struct {
+	engine      *Engine
+	node        *cluster.Node
+	assignments meta.Assignments
+	subjects    stream.SubjectIndex // of those streams
+	rpc         *rpc.Endpoint
+	reconciler  reconcile.Loop
+	replicas    replica.Registry
+	placer      cluster.Placer
+	registrar   *cluster.Registrar
+	regroup     *migrate.Regrouper
+	orphans     orphanCache
+	dedupe      rpc.Dedupe
+
+	interrupted interruptedCreates
+
+	heldReads heldReads
+	repeater  *rpc.Repeater
+	work      func(r *request)                      // answers a call; a field, since the calls use it
+	serve     func(p *core.Publisher, f *forwarded) // the same for one that is handed over
+
+	// lostMeta is set if the server has started without the meta group's files, and was no standby: the
+	// streams of a standby never replace others.
+	lostMeta bool
+
+	workers group.Group
+	stop    chan struct{}
+
+	obstacles atomic.Pointer[[]cluster.Obstacle] // for the next announcement
+
+	elsewhere    rpc.StoredElsewhere
+	held         atomic.Bool  // see holdsStreams
+	opening      atomic.Bool  // held streams are not open yet: new copies wait
+	caughtUp     atomic.Bool  // see healthTimeout
+	allAssigned  atomic.Bool  // all streams here were in the list, and neither has changed since
+	draining     atomic.Bool  // in lame duck mode
+	heldRequests atomic.Int64 // calls that wait for a leader
+	leaderSeen   atomic.Int64 // when the list had a leader last, Unix nanoseconds
+}
+
+// What servers ask of each other.
+const (
+	serveMethod    = "serve"    // a call of the API: forwarded
+	describeMethod = "describe" // about streams: describeRequest
+)
+
+// startCluster joins the other servers, or begins to wait for them.
+func (e *Engine) startCluster() error {
+	if !e.isClustered() {
+		return nil
+	}
+	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
+	ce.assignments.Warn, ce.work, ce.serve = e.log.Errorf, (*request).handle, e.serveForwarded
+	ce.reconciler.Go, ce.reconciler.Reconcile = e.broker.Go, ce.reconcileStreams
+	ce.subjects.NewThrottle = ce.newThrottle
+	ce.rpc = rpc.NewEndpoint(rpc.Options{Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC})
+	ce.regroup, ce.repeater = ce.newRegroup(), &rpc.Repeater{Broker: e.broker, System: e.system, Stop: ce.stop}
+	var err error
+	ce.node, err = cluster.Open(cluster.Options{
+		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: ce.describePlace,
+		Store:    file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.IsFull},
+		Unsynced: !e.opts.SyncAlways,
+		Send:     ce.rpc.SendGroups,
+		Tell:     func(m []byte) { ce.rpc.Send(rpc.All, m) },
+		Join:     ce.joinGroup,
+		Left:     func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, SetBack: e.opts.Restart,
+		Led: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
+		Committed: func(k meta.Key, rec *meta.Record) {
+			ce.assignments.Note(k, rec)
+			ce.indexSubjects(k)
+			ce.allAssigned.Store(false)
+			if !rec.Deleted.IsZero() {
+				ce.placer.Forget(k)
+			}
+			ce.reconciler.Add(k)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, Blocks: ce.regroup.BlocksStream, Admit: e.admitAssigned}
+	ce.placer.Recall(ce.node)
+	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.Former() == ""
+	e.cluster.Store(ce)
+	ce.leaderSeen.Store(time.Now().UnixNano())
+	if leader := e.standby.Former(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
+		ce.held.Store(true)
+		ce.opening.Store(true)
+		ce.workers.Go("jetstream held streams", func() { ce.serveHeldStreams(leader) })
+	}
+	if err := ce.rpc.Open(ce.node.NotePeer, ce.elsewhere.NoteUse, ce.node); err != nil {
+		return errors.Join(err, ce.node.Close())
+	}
+	e.broker.SetStreams(&ce.subjects)
+	return nil
+}
+
+// leaveServers hands over the list and leaves the others. No calls are sent afterwards.
+func (ce *clusterEngine) leaveServers() {
+	ce.engine.broker.SetStreams(nil)
+	ce.reconciler.Stop()
+	if err := ce.node.Close(); err != nil {
+		ce.engine.log.Errorf("JetStream: close the list of streams: %v", err)
+	}
+	close(ce.stop)
+	ce.rpc.Close()
+	ce.workers.Wait()
+}
+
+// describePlace returns what others need to know for placing streams here.
+func (ce *clusterEngine) describePlace() cluster.Place {
+	e := ce.engine
+	st, c := e.stats(), e.Capacity()
+	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTag: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.IsFull()}
+	p.Memory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
+	p.File = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
+	for _, acc := range e.accountList() {
+		p.Streams += len(acc.listUnsorted())
+	}
+	p.Full = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
+	p.Led, p.Waiting = ce.replicas.CountLed(), ce.regroup.CountWaiting()
+	if list := ce.obstacles.Load(); list != nil {
+		p.Obstacles = *list
+	}
+	return p
+}
+
+// serveRPC handles another server's call.
+func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.Error) {
+	switch c.What {
+	case serveMethod:
+		return respondWith(c, func(f *forwarded) (any, *api.Error) {
+			ce.engine.serveForwarded(p, f)
+			return nil, nil
+		})
+	case cluster.AssignMethod, cluster.UnassignMethod:
+		return nil, ce.registrar.Serve(c)
+	case describeMethod:
+		return respondWith(c, func(q *describeRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
+	case rpc.UsageMethod:
+		return respondWith(c, func(account *string) (any, *api.Error) { return ce.usage(*account), nil })
+	case orphansMethod:
+		return respondWith(c, func(q *orphanRequest) (any, *api.Error) { return ce.reportOrphans(q) })
+	case backlogMethod:
+		return respondWith(c, ce.reportBacklog)
+	case reachedMethod:
+		return respondWith(c, ce.reportPosition)
+	case createdMethod:
+		return respondWith(c, ce.reportCreated)
+	case readMethod:
+		return respondWith(c, func(f *forwardedRead) (any, *api.Error) {
+			ce.serveForwardedRead(p, f)
+			return nil, nil
+		})
+	case migrate.RegroupMethod:
+		return ce.regroup.Serve(c)
+	case replica.PeerMethod:
+		return ce.replicas.ServePeer(c)
+	}
+	return nil, api.ErrBadRequest
+}
+
+// respondWith decodes the body of a call and passes it to answer.
+func respondWith[Q, A any](c *rpc.Request, answer func(q *Q) (A, *api.Error)) (any, *api.Error) {
+	q := new(Q)
+	if err := c.Read(q); err != nil {
+		return nil, err
+	}
+	return answer(q)
+}
+
+// assign records in the list that a stream is here, with a configuration. It is refused if another
+// stream has the same name or a subject in common. A standalone server has no list.
+func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
+	ce := acc.engine.cluster.Load()
+	if ce == nil {
+		return nil
+	}
+	entry, offered := meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}, true
+	if a := ce.assignments.Live(acc.name, s.Name); a != nil && a.ID == entry.ID {
+		entry, offered = *a.Record, false
+	} else if rep := acc.replica(s); rep != nil { // the list has been replaced
+		entry.Group, entry.Identity = rep.Group(), s.Messages.(*file.Store).Identity()
+		for _, c := range rep.Progress() {
+			entry.Members = append(entry.Members, c.Server)
+		}
+		slices.Sort(entry.Members) // each copy offers the same
+		entry.Members = slices.Compact(entry.Members)
+	}
+	return ce.registrar.Assign(acc.name, &entry, c, offered)
+}
+
+// maintenanceInterval is how often a server does its periodic work for the cluster.
+const maintenanceInterval = time.Second
+
+// startMaintenance starts the background work, once the streams on disk are open.
+func (ce *clusterEngine) startMaintenance() {
+	ce.reconciler.Start()
+	ce.workers.Go("jetstream cluster upkeep", ce.maintain)
+	ce.engine.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.offerStreams) })
+	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
+	ce.engine.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })
+}
+
+// maintain does the periodic work for all accounts, so it must not wait for one of them, or for another server.
+func (ce *clusterEngine) maintain() {
+	wasCurrent := false
+	group.Every(maintenanceInterval, ce.stop, func() {
+		stored := make(map[string]rpc.Stored)
+		for _, acc := range ce.engine.accountList() {
+			acc.used.Report(stored, acc.name, acc.accounting().Tiers)
+		}
+		ce.elsewhere.Publish(ce.rpc, stored, ce.node.State().Others(ce.engine.opts.ServerName))
+		ce.obstacles.Store(new(ce.listObstacles()))
+		ce.engine.metaProblems() // notes when there was a leader
+		for _, rep := range ce.replicas.All() {
+			ce.maintainReplica(rep)
+		}
+		if ce.draining.Load() {
+			ce.transferAll() // an election may have chosen it again
+		}
+		current := ce.isMetaCurrent()
+		if current && !wasCurrent {
+			ce.retryPending()
+		}
+		wasCurrent = current
+		if current && !ce.caughtUp.Load() && !ce.opening.Load() && ce.reconciler.IsSettled() { // only here are all copies known to be open
+			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
+		}
+		ce.placer.Remember(ce.node)
+	})
+}
+
+// offerStreams offers the streams of this server that the meta group lacks.
+func (ce *clusterEngine) offerStreams() {
+	if st := ce.node.State(); st.Usable && st.Leader != "" && !ce.allAssigned.Swap(true) {
+		ce.engine.eachStream(ce.offerStream)
+	}
+}
+
+// offerStream adds a stream to the list if it is missing there. If the list refuses it, the stream
+// is taken offline.
+func (ce *clusterEngine) offerStream(s *stream.Stream) {
+	account := s.Env.Account.Name()
+	acc := ce.engine.account(account)
+	if a := ce.assignments.Get(account, s.Name); acc == nil || a != nil && a.ID == identity(s) && (a.StreamConfig == nil || a.Group != "" || slices.Contains(a.Members, ce.engine.opts.ServerName)) {
+		if acc != nil && a.StreamConfig == nil {
+			ce.allAssigned.Store(false)
+			ce.reconciler.Retry(meta.Key{Account: account, Stream: s.Name}) // the account was not in use before
+		}
+		return
+	}
+	ce.allAssigned.Store(false)
+	// A copy without a leader speaks for its stream too: the others may have lost their disks. [JC-95]
+	if !acc.leads(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
+		return
+	}
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	if acc.stream(s.Name) != s {
+		return
+	}
+	err := acc.assign(s, s.Config())
+	if err == nil || !err.IsTaken() {
+		return // it is listed, or will be offered again
+	}
+	acc.takeOffline(s.Name, errors.Join(errTaken, acc.closeStream(s)))
+}
+
+// renewInMemory recreates, empty, a memory stream that was lost when this server stopped: its name
+// would stay taken otherwise. A stream with interest retention is deleted instead, since its consumers
+// are lost too and what is published without them would be dropped. change is held.
+func (acc *account) renewInMemory(a *meta.Assignment) error {
+	err := acc.engine.cluster.Load().registrar.Unassign(acc.name, a.StreamConfig.Name, a.ID, "")
+	if err == nil && a.StreamConfig.Retention != api.InterestRetention {
+		_, err = acc.addStream(a.StreamConfig, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return nil // not a nil *api.Error
+}
+
+// findConflict returns why a stream of this server must not be served beside those that are in the
+// list, nil if it may.
+func (acc *account) findConflict(s *stream.Stream) error {
+	ce := acc.engine.cluster.Load()
+	if ce == nil || ce.succeeds(acc.name, s) {
+		return nil
+	}
+	if a := ce.assignments.Live(acc.name, s.Name); a != nil && (a.ID != identity(s) || !slices.Contains(a.Members, acc.engine.opts.ServerName)) {
+		return errTaken
+	} else if a == nil && ce.assignments.Overlaps(acc.name, s.Config()) {
+		return errTaken
+	}
+	return nil
+}
+
+var errTaken = errors.New("another server of this system has a stream with the same name, or with a subject in common: move this one's directory away, or delete the other stream, and restart this server")
+
+// isClustered reports whether this server has streams together with others.
+func (e *Engine) isClustered() bool { return e.opts.ClusterSize > 0 || e.opts.CountServers != nil }
+
+// listUnassignedStreams adds a stream to the list before it is served, if the list is in use and lacks it.
+// So of several servers that have taken over copies of one stream, only one serves it.
+func (acc *account) listUnassignedStreams(s *stream.Stream) error {
+	ce := acc.engine.cluster.Load()
+	if ce == nil || acc.assignment(s.Name) != nil && !ce.succeeds(acc.name, s) {
+		return nil
+	}
+	if _, known := ce.registrar.Leader(); !known {
+		return nil // it is offered later
+	}
+	if err := acc.assign(s, s.Config()); err != nil && err.IsTaken() {
+		return errTaken
+	}
+	return nil
+}
+
+// holdsStreams reports whether this server holds its streams back. A former standby may have
+// streams with the same names as the server it stood by for, whose streams win: it waits for them.
+func (ce *clusterEngine) holdsStreams() bool { return ce.held.Load() }
+
+// serveHeldStreams serves the streams that were held back, once there is a list and it has the
+// streams of the former leader, if there was one.
+func (ce *clusterEngine) serveHeldStreams(leader string) {
+	e := ce.engine
+	if !ce.node.AwaitMeta(leader, ce.stop) {
+		return
+	}
+	e.standby.Forget()
+	ce.held.Store(false)
+	for _, acc := range e.accountList() {
+		acc.change.Lock()
+		acc.recoverStreams()
+		acc.change.Unlock()
+		acc.resumeSources()
+	}
+	ce.opening.Store(false)
+	for k := range ce.assignments.All() {
+		ce.reconciler.Add(k)
+	}
+	ce.retryPending()
+}
+
+// closeStream ends a stream and leaves all of it on disk.
+func (acc *account) closeStream(s *stream.Stream) error {
+	acc.stopStream(s)
+	return s.Messages.Close()
+}
+
+// stopStream ends a stream and leaves its store open.
+func (acc *account) stopStream(s *stream.Stream) {
+	acc.leaveGroup(s, false)
+	s.StopSources()
+	s.StopServing()
+	s.EndPulls()
+	s.Stop()
+	for _, c := range s.SortedConsumers() {
+		c.Close() // other servers would go on sending pulls here
+	}
+	s.ReturnQuota()
+	acc.mu.Lock()
+	delete(acc.streams, s.Name)
+	acc.mu.Unlock()
+}

@@ -1,0 +1,322 @@
+package jetstream
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// Every server with streams receives every API call, and exactly one answers: the server that has
+// the stream for a call about a stream, and the leader of the list for all others. [JC-20] [JC-21]
+
+// streamToken returns the name of the stream that a call is about, "" for one about the
+// account.
+func (r *request) streamToken() string {
+	switch {
+	case r.About != "":
+		return r.About
+	case r.namesAccount():
+		return r.tokens[4]
+	case len(r.tokens) < 3 || r.endpoint.typ == "stream_create" || r.endpoint.typ == "stream_restore":
+		return ""
+	case r.tokens[1] == "DURABLE" || r.tokens[1] == "LEADER" || r.tokens[1] == "PEER" || r.tokens[1] == "MSG":
+		return r.tokens[min(3, len(r.tokens)-1)]
+	}
+	return r.tokens[2]
+}
+
+// claim reports whether this server answers a call, and with which error if that is known already.
+// The server where the call came in repeats it, in case none answers. [JC-23]
+func (r *request) claim() (bool, *api.Error) {
+	ce := r.engine.cluster.Load()
+	if ce == nil {
+		return true, nil
+	}
+	if r.isOutdated(ce) {
+		return false, nil
+	}
+	if r.watch && (r.isReadOnly() || api.IsRepeatable(r.endpoint.typ)) {
+		ce.repeater.Watch(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
+	}
+	r.watch = false
+	scope := r.streamToken()
+	if scope == "" && r.endpoint.typ == "stream_create" && !r.Chosen { // placed anew if the chosen server may have left
+		scope = strings.Join(ce.node.State().Others(r.engine.opts.ServerName), ".") + "."
+	}
+	ours, err := r.isOurs(ce)
+	return ours && ce.dedupe.Admit(r.reply, scope, r.Again), err
+}
+
+// isOurs is claim by this server's view of the leaders alone.
+func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
+	if r.Chosen {
+		return true, nil
+	}
+	st := ce.node.State()
+	if name := r.streamToken(); name != "" && r.account != nil {
+		a, own := ce.assignments.Get(r.account.name, name), r.engine.opts.ServerName
+		if a != nil && a.StreamConfig != nil && a.Group != "" {
+			return r.isOursAsReplica(a)
+		}
+		if a != nil && a.StreamConfig != nil && a.Members[0] != own {
+			return r.isOursInstead(st, a.Members[0])
+		}
+		s := r.account.stream(name)
+		if s == nil && a != nil && a.StreamConfig != nil { // it may be closed for a moment, as when it ends its group
+			r.account.change.Lock()
+			s = r.account.stream(name)
+			r.account.change.Unlock()
+		}
+		if rep := ce.replicas.OfStream(s); a == nil && rep != nil && !rep.Leadership().Leads { // this server lacks the list for a moment
+			if s = nil; rep.Leadership().Leader != "" {
+				return false, nil
+			}
+		}
+		if s != nil && (a == nil || a.StreamConfig != nil || a.ID != identity(s)) || r.account.offlineReason(name) != "" {
+			return true, nil
+		}
+		if a != nil && a.StreamConfig != nil && r.endpoint.typ == "stream_delete" {
+			return true, nil // so its name is free again
+		}
+		if a != nil && a.StreamConfig != nil {
+			return true, api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
+		}
+		if why := ce.regroup.WaitReason(meta.Key{Account: r.account.name, Stream: name}); why != "" {
+			return st.Leads, api.ErrStreamOfflineReason.With(why)
+		}
+	}
+	if st.Leader == "" || !st.Usable {
+		return r.direct && !ce.holdRequest(r, time.Unix(0, ce.leaderSeen.Load()), ce.registrar.Leader), api.ErrClusterNotAvail // [JC-47]
+	}
+	return st.Leads, nil
+}
+
+// maxHeld bounds the calls that wait for a leader.
+const maxHeld = 1000
+
+// holdRequest keeps a call until the list or the stream has a leader again, and reports whether it did.
+// The wait and the number of held calls are bounded, and nothing is held after long without a leader.
+func (ce *clusterEngine) holdRequest(r *request, since time.Time, find func() (server string, known bool)) bool {
+	if r.held || time.Since(since) > cluster.ElectionTimeout || ce.heldRequests.Load() >= maxHeld {
+		return false
+	}
+	ce.heldRequests.Add(1)
+	r.held = true
+	ce.engine.workers.Go("jetstream held call", func() {
+		defer ce.heldRequests.Add(-1)
+		deadline := time.Now().Add(cluster.ElectionTimeout)
+		leader, known := find()
+		for ; !known && time.Now().Before(deadline); leader, known = find() {
+			if <-time.After(10 * time.Millisecond); !ce.engine.isStarted() {
+				return
+			}
+		}
+		if r.wasAnswered() {
+			return
+		}
+		r.publish = ce.engine.broker.NewPublisher(core.KindJetStream)
+		if !known || leader == ce.engine.opts.ServerName {
+			r.handle()
+		} else if err := r.forward(leader, forwarding{About: r.About, Again: true, HeldFor: r.HeldFor}); err != nil {
+			ce.engine.log.Warnf("JetStream: %v", err)
+		}
+		r.publish.EndBatch()
+	})
+	return true
+}
+
+// wasAnswered reports whether a request of this server's own client has had its response from another server.
+func (r *request) wasAnswered() bool {
+	return r.direct && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
+}
+
+// isOutdated reports whether another stream has the name of the one that a held request is for. The leader
+// that this server did not know may have answered long ago, and a delete or purge must not hit the successor.
+func (r *request) isOutdated(ce *clusterEngine) bool {
+	if r.HeldFor == "" || r.account == nil {
+		return false
+	}
+	s, a := r.account.stream(r.About), ce.assignments.Live(r.account.name, r.About)
+	return s != nil && identity(s) != r.HeldFor || a != nil && a.ID != r.HeldFor
+}
+
+// isOursInstead reports whether this server answers in place of the server that has the stream. The
+// leader of the list does so while that server is away. [JC-49]
+func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Error) {
+	switch {
+	case !st.Leads || st.IsPresent(server):
+		return false, nil
+	case r.endpoint.typ == "stream_delete":
+		return true, nil
+	case r.endpoint.typ == "consumer_info":
+		return true, api.ErrConsumerOffline
+	}
+	return true, api.ErrStreamOffline
+}
+
+// placeStream chooses the server for a new stream and forwards the call to it. It returns false if
+// this server is to create the stream. [JC-30]
+func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
+	ce := r.engine.cluster.Load()
+	if ce == nil || r.Chosen || r.About != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
+		r.account.awaitDeleted(c.Name, r.Replaces)
+		return false, nil // also where it is refused anyway
+	}
+	a, own := ce.assignments.Live(r.account.name, c.Name), r.engine.opts.ServerName
+	if a != nil && a.Group != "" {
+		return r.askReplicas(a)
+	}
+	if a != nil {
+		r.Servers = a.Members
+		if !ce.node.State().IsPresent(a.Members[0]) {
+			return true, api.ErrStreamOffline
+		}
+	} else {
+		var err *api.Error
+		near := cmp.Or(api.ReadCaller(r.info).Cluster, r.engine.opts.ClusterName)
+		if r.Servers, err = ce.placer.Choose(ce.node.State(), meta.Key{Account: r.account.name, Stream: c.Name}, c, near); err != nil {
+			return true, err
+		}
+	}
+	if old := ce.assignments.Get(r.account.name, c.Name); old != nil && old.StreamConfig == nil {
+		r.Replaces = old.ID
+	}
+	if r.Servers[0] == own {
+		r.account.awaitDeleted(c.Name, r.Replaces)
+		return false, nil
+	}
+	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces})
+}
+
+// awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none.
+// A request that uses the name again would take that stream for its own.
+func (acc *account) awaitDeleted(name, id string) {
+	for deadline := time.Now().Add(rpc.Timeout); id != "" && time.Now().Before(deadline); {
+		s, a := acc.stream(name), acc.assignment(name)
+		if (s == nil || identity(s) != id) && (a == nil || a.ID != id || a.StreamConfig == nil) || !acc.pause(time.Millisecond) {
+			return
+		}
+	}
+}
+
+// deleteUnreachable deletes a stream that is only in the list: its server is away, and removes it on
+// returning, or has lost it. It reports whether there is one. [JC-49]
+func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
+	ce := r.engine.cluster.Load()
+	if ce == nil || r.account.stream(name) != nil {
+		return false, nil
+	}
+	a := ce.assignments.Live(r.account.name, name)
+	if a == nil {
+		return false, nil
+	}
+	err := ce.registrar.Unassign(r.account.name, name, a.ID, r.reply)
+	if err == nil {
+		r.noteDeleted(name, a.Created)
+	}
+	return true, err
+}
+
+// describeRequest asks a server about streams that it has.
+type describeRequest struct {
+	Account string   `json:"account"`
+	Streams []string `json:"streams"`
+}
+
+// describeStreams returns what a listing shows of streams that this server answers for.
+func (ce *clusterEngine) describeStreams(q *describeRequest) (list []*api.StreamInfo) {
+	acc := ce.engine.account(q.Account)
+	if acc == nil {
+		return nil
+	}
+	for _, name := range q.Streams {
+		s := acc.stream(name)
+		if s == nil || !ce.respondsFor(acc, s) {
+			continue
+		}
+		if info := acc.assigned(s); info != nil {
+			list = append(list, info)
+		}
+	}
+	return list
+}
+
+// assigned returns what a listing shows of a stream, nil if it is gone.
+func (acc *account) assigned(s *stream.Stream) *api.StreamInfo {
+	info := new(api.StreamInfo)
+	if s.Describe(info, nil, nil) != nil {
+		return nil
+	}
+	s.DescribeSources(info)
+	info.Config, info.Domain = s.Config(), acc.engine.opts.Domain
+	if acc.engine.cluster.Load() != nil {
+		info.Cluster = acc.clusterInfo(s)
+	}
+	return info
+}
+
+// listAll returns what a listing shows of streams, in their order, and the names of those whose
+// servers do not answer.
+func (acc *account) listAll(names []string) (list []*api.StreamInfo, missing []string) {
+	ce := acc.engine.cluster.Load()
+	if ce == nil {
+		for _, name := range names {
+			if s := acc.stream(name); s != nil {
+				if info := acc.assigned(s); info != nil { // else it was deleted meanwhile
+					list = append(list, info)
+				}
+			}
+		}
+		return list, nil
+	}
+	q := &describeRequest{acc.name, names}
+	list = ce.describeStreams(q)
+	var mu sync.Mutex
+	ce.rpc.CallAll(ce.node.State().Others(ce.engine.opts.ServerName), func(server string) error {
+		var part []*api.StreamInfo
+		err := ce.rpc.Call(server, describeMethod, q, &part, nil)
+		mu.Lock()
+		defer mu.Unlock()
+		list = append(list, part...)
+		return err
+	})
+	for _, name := range names {
+		if !slices.ContainsFunc(list, func(i *api.StreamInfo) bool { return i.Config.Name == name }) {
+			missing = append(missing, name)
+			if info := ce.placer.DescribeOffline(ce.node.State(), ce.assignments.Live(acc.name, name)); info != nil {
+				list = append(list, info)
+			}
+		}
+	}
+	slices.SortFunc(list, func(a, b *api.StreamInfo) int { return cmp.Compare(a.Config.Name, b.Config.Name) })
+	return list, missing
+}
+
+// usage returns what this server has stored for an account.
+func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
+	if acc := ce.engine.account(account); acc != nil {
+		u.Usage = acc.usageHere(0)
+		for tier := 1; tier <= api.MaxReplicas && acc.accounting().Tiers; tier++ {
+			u.Tiers = append(u.Tiers, acc.usageHere(tier))
+		}
+	}
+	return u
+}
+
+// usageElsewhere adds up what other servers have stored for the account, by tier.
+func (acc *account) usageElsewhere() (sums rpc.UsageByTier) {
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		return ce.rpc.RequestUsage(ce.node.State().Others(ce.engine.opts.ServerName), acc.name)
+	}
+	return sums
+}

@@ -1,0 +1,137 @@
+package jetstream
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// A route cannot wait for a stream, so the server of a publisher asks the stream's leader how far it is
+// behind, and slows the publisher down itself (jetstream/internal/stream). [J-30]
+
+// backlogMethod asks a server for the ingress.Backlog of the stream with a meta.Key.
+const backlogMethod = "backlog"
+
+// routeTimeout bounds the wait for what was forwarded to arrive at a leader.
+const routeTimeout = time.Second
+
+// indexSubjects updates the index of subjects after a stream has changed in the meta group.
+func (ce *clusterEngine) indexSubjects(k meta.Key) {
+	if a := ce.assignments.Live(k.Account, k.Stream); a != nil {
+		ce.subjects.Set(k.Account, k.Stream, a.StreamConfig.Subjects, func() bool { return ce.lacksLeader(k.Account, k.Stream) })
+	} else {
+		ce.subjects.Remove(k.Account, k.Stream)
+	}
+}
+
+// lacksLeader reports whether a stream has no leader: its replica here knows of none or, without one, too few
+// of its servers are online. It runs on publishers' goroutines.
+func (ce *clusterEngine) lacksLeader(account, name string) bool {
+	a := ce.assignments.Live(account, name)
+	if a == nil {
+		return false
+	}
+	if rep := ce.replicas.OfGroup(a.Group); rep != nil {
+		return rep.Leadership().Leader == ""
+	}
+	online, st := 0, ce.node.State()
+	for _, server := range a.Members {
+		if st.IsPresent(server) {
+			online++
+		}
+	}
+	return 2*online <= len(a.Members)
+}
+
+// newThrottle returns the throttle for what this server forwards to a stream.
+func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
+	leader := "" // that responded last; one goroutine at a time asks
+	return stream.NewThrottle(ce.engine.broker, ce.engine.opts.MaxBufferedBytes, func() (stream.Backlog, error) {
+		b, err := ce.findBacklog(meta.Key{Account: account, Stream: name}, leader)
+		leader = b.Server
+		return b, err
+	})
+}
+
+// findBacklog returns the backlog of a stream's leader. If leader is "", all replicas are asked.
+func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog, error) {
+	a := ce.assignments.Live(k.Account, k.Stream)
+	if a == nil || ce.hasLeft() {
+		return stream.Backlog{}, stream.ErrNoBacklog
+	}
+	if b, err := ce.reportBacklog(&k); err == nil {
+		return *b.(*stream.Backlog), nil
+	}
+	if leader != "" {
+		ce.engine.broker.AwaitRoutesTo(leader, routeTimeout) // the call takes another connection, and would overtake the messages
+		return ce.askBacklog(k, []string{leader})
+	}
+	servers := slices.Clone(a.Members)
+	if a.Origin != nil { // it may still be led where it moves from
+		servers = append(servers, a.Origin.Members...)
+	}
+	slices.Sort(servers)
+	return ce.askBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))
+}
+
+// askBacklog asks servers at the same time, until one responds as the leader.
+func (ce *clusterEngine) askBacklog(k meta.Key, servers []string) (stream.Backlog, error) {
+	var found atomic.Pointer[stream.Backlog]
+	var older atomic.Bool // a server does not know the call
+	var wg sync.WaitGroup
+	for _, server := range servers {
+		wg.Go(func() {
+			b := new(stream.Backlog)
+			err := ce.rpc.Call(server, backlogMethod, &k, b, func() bool {
+				return found.Load() != nil || ce.hasLeft() || !ce.node.State().IsPresent(server)
+			})
+			if err == nil {
+				found.Store(b)
+			} else if errors.Is(err, api.ErrBadRequest) {
+				older.Store(true)
+			}
+		})
+	}
+	wg.Wait()
+	if b := found.Load(); b != nil {
+		return *b, nil
+	}
+	if older.Load() {
+		return stream.Backlog{}, stream.ErrNoBacklog
+	}
+	return stream.Backlog{}, api.ErrClusterNotAvail
+}
+
+// reportBacklog responds to backlogMethod, with an error unless this server leads the stream.
+func (ce *clusterEngine) reportBacklog(k *meta.Key) (any, *api.Error) {
+	acc := ce.engine.account(k.Account)
+	if acc == nil {
+		return nil, api.ErrStreamNotFound
+	}
+	s := acc.stream(k.Stream)
+	if s == nil {
+		return nil, api.ErrStreamNotFound
+	}
+	b, err := s.InboxBacklog()
+	if rep := acc.replica(s); err != nil || rep != nil && !rep.Leadership().Leads {
+		return nil, api.ErrClusterNotAvail
+	}
+	b.Server = ce.engine.opts.ServerName
+	return &b, nil
+}
+
+// hasLeft reports whether this server has stopped sharing streams.
+func (ce *clusterEngine) hasLeft() bool {
+	select {
+	case <-ce.stop:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,141 @@
+package jetstream
+
+import (
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// stepDown answers the LEADER.STEPDOWN calls. A stream and its consumers always share a leader;
+// for a stream or consumer with one replica nothing happens, whatever is asked. [JC-40] [JC-42]
+func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
+	if r.engine.cluster.Load() == nil {
+		return api.ErrClusterRequired
+	}
+	s, err := r.stream(3)
+	rep := r.account.replica(s)
+	if err == nil && len(r.tokens) > 4 {
+		copies := 0
+		failed := s.Inspect(func() {
+			if c := s.Consumer(r.tokens[4]); c != nil {
+				copies = max(c.Config().Copies(s.Config()), 1)
+			}
+		})
+		if failed != nil || copies == 0 {
+			return api.ErrConsumerNotFound
+		} else if copies == 1 {
+			rep = nil
+		}
+	}
+	if q := new(api.StepDownRequest); err == nil && rep != nil {
+		if err = api.DecodeOptional(r.payload, q, true); err == nil {
+			err = r.engine.cluster.Load().transferTo(rep, q)
+		}
+	}
+	resp.Success = err == nil
+	return err
+}
+
+// transferTo transfers a stream's leadership to a server that the request allows. [JC-41]
+func (ce *clusterEngine) transferTo(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
+	return ce.node.State().TransferStream(ce.engine.opts.ServerName, rep.Progress(), q, rep.TransferLeadership)
+}
+
+// publishElected reports that this server leads a stream and its consumers, on the stream's
+// goroutine.
+func (acc *account) publishElected(s *stream.Stream, rep *replica.Replica) {
+	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.replicas(rep, true)}
+	acc.publishElection("LEADER_ELECTED", &ev)
+	for _, c := range s.VisibleConsumers() {
+		acc.publishConsumerElected(s, c)
+	}
+}
+
+// publishConsumerElected reports that this server leads a consumer, if that has several copies. [JC-70]
+func (acc *account) publishConsumerElected(s *stream.Stream, c *consumer.Consumer) {
+	rep, copies := acc.replica(s), c.Config().Copies(s.Config())
+	if rep == nil || copies <= 1 {
+		return
+	}
+	all := acc.replicas(rep, true)
+	ev := events.ElectionAdvisory{Stream: s.Name, Consumer: c.Name(), Leader: acc.engine.opts.ServerName, Replicas: all[:min(copies, len(all))]}
+	acc.publishElection("LEADER_ELECTED", &ev)
+}
+
+// publishMetaElected reports that this server leads the list of streams. [JC-72]
+func (e *Engine) publishMetaElected(st *cluster.State) {
+	p, g := e.broker.NewPublisher(core.KindJetStream), st.MetaGroup(e.opts.ServerName, e.opts.ClusterName)
+	e.advise(p, e.system, events.AdvisoryPrefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev events.Advisory) any {
+		all := append(g.Replicas, &api.Replica{Name: g.Leader, Current: true, Peer: g.Peer})
+		return &events.DomainAdvisory{Advisory: ev, Leader: g.Peer, Replicas: all, Cluster: g.Name}
+	})
+	p.EndBatch()
+}
+
+// publishElection publishes an event of a stream, or of a consumer if it names one.
+func (acc *account) publishElection(what string, ev *events.ElectionAdvisory) {
+	e := acc.engine
+	if err := ev.Publish(e.broker.NewPublisher(core.KindJetStream), acc.core, e.system, e.opts.Domain, what); err != nil {
+		e.log.Errorf("JetStream event %s of stream %s: %v", what, ev.Stream, err)
+	}
+}
+
+// publishLost reports a stream that has had no leader for long.
+func (acc *account) publishLost(rep *replica.Replica) {
+	ev := events.ElectionAdvisory{Stream: rep.Stream.Name, Replicas: acc.replicas(rep, true)}
+	acc.warnLost(rep, ev.Replicas)
+	acc.publishElection("QUORUM_LOST", &ev)
+	err := layout.EachConsumer(acc.engine.opts.FS, rep.Stream.Dir, func(n layout.ConsumerNote) {
+		ev.Consumer = n.Name
+		acc.publishElection("QUORUM_LOST", &ev)
+	})
+	if err != nil {
+		acc.engine.log.Debugf("JetStream stream '%s > %s': %v", acc.name, rep.Stream.Name, err)
+	}
+}
+
+// warnLost logs the ways out for a stream without a leader, once for each time that it loses one.
+func (acc *account) warnLost(rep *replica.Replica, replicas []*api.Replica) {
+	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
+	a, st := ce.assignments.Live(acc.name, name), ce.node.State()
+	if a == nil || !rep.IsNewlyLost() {
+		return
+	}
+	var missing []string
+	for _, r := range st.AddLost(replicas, a) {
+		if r.Offline {
+			missing = append(missing, r.Name)
+		}
+	}
+	way := "go on without them (midge js rescue " + name + " --account " + acc.name + ")"
+	if a.StreamConfig.Replicas <= 2 && rep.LostPartner() != "" {
+		way = "go on with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
+	}
+	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and these of its servers are offline: %q: bring its servers back with their disks, or %s, or delete the stream", acc.name, name, missing, way)
+}
+
+// LameDuck has other servers lead what this one does. It keeps its copies, and serves streams that nobody
+// else has, until it stops. [JC-92]
+func (e *Engine) LameDuck() {
+	if ce := e.cluster.Load(); ce != nil {
+		ce.draining.Store(true)
+		ce.transferAll()
+	}
+}
+
+// transferAll has other servers lead the streams and the list, where there are any that can.
+func (ce *clusterEngine) transferAll() {
+	for _, rep := range ce.replicas.All() {
+		if rep.Leadership().Leads {
+			_ = ce.transferTo(rep, new(api.StepDownRequest))
+		}
+	}
+	if ce.node.State().Leads {
+		_ = ce.node.StepDown(new(api.StepDownRequest))
+	}
+}

@@ -1,0 +1,85 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+)
+
+// forwarded is a call of the API that another server is to answer.
+type forwarded struct {
+	Account string          `json:"account"`
+	Subject string          `json:"subject"`
+	Reply   string          `json:"reply,omitempty"`
+	Header  []byte          `json:"header,omitempty"`
+	Payload []byte          `json:"payload,omitempty"`
+	Info    json.RawMessage `json:"info,omitempty"`
+	forwarding
+}
+
+// forwarding is the routing decision that accompanies a forwarded call.
+type forwarding struct {
+	// Chosen is set if the receiver must answer; otherwise it decides itself which server does.
+	Chosen bool `json:"chosen,omitempty"`
+	// Servers are the servers chosen for the new stream.
+	Servers []string `json:"servers,omitempty"`
+	// Replaces is the ID of a deleted stream of the same name, which the receiver may still have.
+	Replaces string `json:"replaces,omitempty"`
+	// About names the replicated stream whose leader must answer, "" if the subject names it.
+	About string `json:"about,omitempty"`
+	// Again is set if the leader may have received the call already.
+	Again bool `json:"again,omitempty"`
+	// HeldFor is the ID of the stream for whose leader the call has waited, "" if it has not.
+	HeldFor string `json:"held_for,omitempty"`
+}
+
+// forward hands a call over to another server.
+func (r *request) forward(server string, h forwarding) *api.Error {
+	f := &forwarded{r.core.Name(), r.subject, r.reply, r.header, r.payload, r.info, h}
+	if err := r.engine.cluster.Load().rpc.Request(server, serveMethod, f); err != nil {
+		return api.ErrStreamCreate.With(err)
+	}
+	r.responded = true
+	return nil
+}
+
+// serveForwarded answers a call that another server has handed over.
+func (e *Engine) serveForwarded(p *core.Publisher, f *forwarded) {
+	r := &request{
+		engine: e, owner: f.Account, subject: f.Subject, tokens: strings.Split(strings.TrimPrefix(f.Subject, api.Prefix), "."),
+		reply: f.Reply, header: f.Header, payload: f.Payload, info: f.Info, publish: p, forwarding: f.forwarding,
+	}
+	r.handle()
+}
+
+// eachConfig calls f for the configurations of an account's streams, wherever they are, until it
+// returns false.
+func (acc *account) eachConfig(f func(c *api.StreamConfig) bool) {
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		ce.assignments.Each(acc.name, func(_ string, a *meta.Assignment) bool { return f(a.StreamConfig) })
+		return
+	}
+	acc.mu.RLock()
+	defer acc.mu.RUnlock()
+	for _, s := range acc.streams {
+		if !f(s.Config()) {
+			return
+		}
+	}
+}
+
+// findConfig returns the configuration of a stream, wherever it is, nil if there is none.
+func (acc *account) findConfig(name string) *api.StreamConfig {
+	if s := acc.stream(name); s != nil {
+		return s.Config()
+	}
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		if a := ce.assignments.Live(acc.name, name); a != nil {
+			return a.StreamConfig
+		}
+	}
+	return nil
+}

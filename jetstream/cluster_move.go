@@ -1,0 +1,272 @@
+package jetstream
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+// Copies are created, moved and removed by changing the stream's members in the list. The stream's
+// group does the rest, and the stream keeps serving meanwhile. [JC-32] [JC-38]
+
+// assignMoved records the next configuration of a stream in the list, with the servers that should
+// then have it.
+func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.Error {
+	a := acc.assignment(s.Name)
+	if a == nil || a.StreamConfig == nil {
+		return acc.assign(s, next)
+	}
+	servers, err := acc.relocate(s, a, next)
+	if err != nil {
+		return err
+	}
+	var from *meta.Origin
+	if !slices.Equal(servers, a.Members) {
+		from = &meta.Origin{Members: a.Members, Placement: s.Config().Placement}
+	}
+	if err := acc.assignTo(s, a, next, servers, from); err != nil {
+		return err
+	}
+	if rep := acc.replica(s); rep != nil && next.Replicas <= 1 && !rep.Leadership().Leads { // see shrinksToSurvivor
+		if rep.ContinueAlone() != nil || !rep.AwaitLeader(rpc.Timeout) {
+			return api.ErrClusterNotAvail
+		}
+	}
+	return nil
+}
+
+// shrinksToSurvivor reports whether an update asks for one replica of a stream that has two, and has lost
+// the other one. It needs no leader: m has all that was acknowledged.
+func (r *request) shrinksToSurvivor(rep *replica.Replica, a *meta.Assignment) bool {
+	var q api.StreamRequest
+	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != ""
+}
+
+// assignTo records in the list which servers should have a stream.
+func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.Origin) *api.Error {
+	entry := *a.Record
+	entry.Members, entry.Origin = servers, from
+	if entry.Group == "" && !slices.Equal(servers, a.Members) {
+		messages, ok := s.Messages.(*file.Store)
+		if !ok {
+			return errNeedsDir
+		}
+		// Use a new name: some server may still have the stream's previous group.
+		entry.Group, entry.Identity, entry.BootstrapServer = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), acc.engine.opts.ServerName
+	}
+	ce := acc.engine.cluster.Load()
+	before := a
+	if entry.Group != "" && a.StreamConfig == nil { // l stands for a stream that is being restored
+		before = acc.assignment(s.Name)
+	}
+	err := ce.registrar.Assign(acc.name, &entry, c, false)
+	if err == nil { // the answer and the next call depend on the new listing
+		ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: s.Name}, before)
+	}
+	return err
+}
+
+// relocate returns the servers that shall have a stream with its next configuration. [JC-39]
+func (acc *account) relocate(s *stream.Stream, a *meta.Assignment, next *api.StreamConfig) ([]string, *api.Error) {
+	old := s.Config()
+	moved, scaled := !reflect.DeepEqual(old.Placement, next.Placement), next.Replicas != old.Replicas
+	switch {
+	case !moved && !scaled:
+		return a.Members, nil
+	case moved && scaled:
+		return nil, api.ErrStreamMoveAndScale
+	case moved && acc.isMoving(s, a):
+		return nil, api.ErrStreamMoveInProgress
+	}
+	ce := acc.engine.cluster.Load()
+	return ce.placer.PlaceUpdated(ce.node.State(), a, next, acc.engine.opts.ServerName)
+}
+
+// isMoving reports whether copies are not yet where the list wants them.
+func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
+	rep := acc.replica(s)
+	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 { // its group is yet to begin, or to end
+		return a.Group != ""
+	}
+	have := []string{acc.engine.opts.ServerName}
+	for _, c := range rep.Progress() {
+		if have = append(have, c.Server); c.Learns() {
+			return true
+		}
+	}
+	slices.Sort(have)
+	want := slices.Sorted(slices.Values(a.Members))
+	return !slices.Equal(have, want)
+}
+
+// removePeer answers a call that takes a copy off a server: another one gets it first. [JC-35]
+func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
+	ce, acc := r.engine.cluster.Load(), r.account
+	if ce == nil {
+		return api.ErrClusterRequired
+	}
+	q, err := api.ParsePeerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
+		return err
+	}
+	acc.change.Lock() // a stream that ends its group is closed for a moment
+	defer acc.change.Unlock()
+	s, err := r.stream(3)
+	if err != nil {
+		return err
+	}
+	a := acc.assignment(s.Name)
+	if a == nil || !slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
+		return api.ErrClusterPeerNotMember
+	}
+	servers, err := ce.placer.PlaceWithout(ce.node.State(), a, cluster.MatchServer(q))
+	if err == nil {
+		err = acc.moveTo(&s, a, servers)
+	}
+	resp.Success = err == nil
+	return err
+}
+
+// moveTo moves a stream to other servers without changing its configuration. t.change is held.
+func (acc *account) moveTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
+	from := &meta.Origin{Members: a.Members, Placement: a.StreamConfig.Placement}
+	return acc.retryOnDisk(s, func() *api.Error { return acc.assignTo(*s, a, (*s).Config(), servers, from) })
+}
+
+// moveStream answers ACCOUNT.STREAM.MOVE. [JC-39]
+func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
+	ce, acc := r.engine.cluster.Load(), r.account
+	var q api.MoveRequest
+	if err := r.decode(&q); err != nil && len(r.payload) > 0 {
+		return err
+	}
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	s, err := r.stream(4)
+	a := ce.assignments.Live(acc.name, r.tokens[4])
+	switch {
+	case err != nil || a == nil:
+		return cmp.Or(err, api.ErrStreamNotFound)
+	case q.Domain != "" && q.Domain != r.engine.opts.Domain:
+		return api.ErrClusterServerNotMember
+	case acc.isMoving(s, a):
+		return api.ErrStreamMoveInProgress
+	}
+	q.Server = cmp.Or(q.Server, r.engine.opts.ServerName)
+	servers, err := ce.placer.PlaceMoved(ce.node.State(), a, &q)
+	if err == nil {
+		err = acc.moveTo(&s, a, servers)
+	}
+	if err != nil {
+		return err
+	}
+	resp.Cluster = acc.clusterInfo(s)
+	return s.Describe(&resp.StreamInfo, nil, nil)
+}
+
+// cancelMove answers a call that returns a moving stream to where it was. [JC-39]
+func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
+	if r.engine.cluster.Load() == nil {
+		return api.ErrClusterRequired
+	}
+	acc := r.account
+	acc.change.Lock() // a stream that begins or ends its group is closed for a moment
+	defer acc.change.Unlock()
+	s, err := r.stream(len(r.tokens) - 1)
+	if err != nil {
+		return err
+	}
+	a := acc.assignment(s.Name)
+	if a == nil || a.Origin == nil || !acc.isMoving(s, a) {
+		return api.ErrStreamReconfigureNotInProgress
+	}
+	c := *s.Config()
+	c.Placement = a.Origin.Placement
+	if err := acc.assignTo(s, a, &c, a.Origin.Members, nil); err != nil {
+		return err
+	}
+	if failed := s.Call(func() { err = s.Reconfigure(&c) }); failed != nil {
+		return api.ErrStreamUpdate.With(failed)
+	}
+	if err == nil {
+		err = s.Describe(&resp.StreamInfo, nil, nil)
+	}
+	resp.Cluster = acc.clusterInfo(s)
+	return err
+}
+
+// stepDownMeta answers a call that hands the leadership of the list to another server. [JC-63]
+func stepDownMeta(r *request, resp *api.SuccessResponse) *api.Error {
+	var q api.StepDownRequest
+	if err := api.DecodeOptional(r.payload, &q, true); err != nil {
+		return err
+	}
+	err := r.engine.cluster.Load().node.StepDown(&q)
+	resp.Success = err == nil
+	return err
+}
+
+// removeServer answers a call that takes a server out of the system for good: others get its
+// copies. Streams that only it has stay in the list, and come back with it. [JC-37]
+func removeServer(r *request, resp *api.SuccessResponse) *api.Error {
+	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
+		return err
+	}
+	err = r.engine.cluster.Load().registrar.RemoveServer(cluster.MatchServer(q))
+	resp.Success = err == nil
+	return err
+}
+
+// admitServer answers a call that takes back the removal of a server. [JC-37]
+func admitServer(r *request, resp *api.SuccessResponse) *api.Error {
+	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
+		return err
+	}
+	err = r.engine.cluster.Load().registrar.AdmitServer(cluster.MatchServer(q))
+	resp.Success = err == nil
+	return err
+}
+
+// evacuateServer answers a call that moves all copies off a server, which stays in the system. The
+// leader of each stream is asked to move it. [JC-37]
+func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
+	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
+	if err != nil {
+		return err
+	}
+	ce := r.engine.cluster.Load()
+	if !slices.ContainsFunc(ce.node.State().Members, cluster.MatchServer(q)) {
+		return api.ErrClusterServerNotMember
+	}
+	for k, a := range ce.assignments.All() {
+		if slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
+			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
+			ce.forwardToHolders(r.publish, a, &forwarded{Account: k.Account, Subject: subject, Payload: r.payload, forwarding: forwarding{Chosen: a.Group == ""}})
+		}
+	}
+	resp.Success = true
+	return nil
+}
+
+// forwardToHolders forwards a call that needs no answer to the servers that have a stream.
+func (ce *clusterEngine) forwardToHolders(p *core.Publisher, a *meta.Assignment, f *forwarded) {
+	for _, server := range a.Members {
+		if server == ce.engine.opts.ServerName {
+			ce.serve(p, f)
+		} else if err := ce.rpc.Request(server, serveMethod, f); err != nil {
+			ce.engine.log.Warnf("JetStream: %v", err)
+		}
+	}
+}

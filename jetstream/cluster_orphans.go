@@ -1,0 +1,253 @@
+package jetstream
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// An orphan is a replica whose assignment and Raft log are both lost, as when only the directories of the
+// streams were restored from a backup. A replica's store has only committed entries, so the most advanced
+// orphan has all that the others have. Once no better one can turn up, its server assigns the stream
+// again and bootstraps a new group. The other servers quarantine theirs, and catch up. [JC-98]
+
+// orphansMethod asks a server what it has of some streams: orphanRequest, answered by orphanReport.
+const orphansMethod = "orphans"
+
+// orphansPerRequest bounds the streams in one question.
+const orphansPerRequest = 100
+
+type orphanRequest struct {
+	Account string   `json:"account"`
+	Streams []string `json:"streams"`
+}
+
+type orphanReport struct {
+	Orphans map[string]*orphan `json:"orphans,omitempty"` // by stream
+	// Others are the streams of which the server has something else, which may be more current, with their
+	// time of creation if they are open.
+	Others map[string]time.Time `json:"others,omitempty"`
+}
+
+// orphan is how far such a replica is.
+type orphan struct {
+	Server  string    `json:"server"`
+	Created time.Time `json:"created"`
+	LastSeq uint64    `json:"last_seq"`
+	Applied uint64    `json:"applied"`
+
+	// Known on its own server only.
+	config   *api.StreamConfig
+	group    string
+	identity uint64
+}
+
+// isUnassigned reports whether the orphan may still be assigned, given the assignment of its name.
+func (o *orphan) isUnassigned(a *meta.Assignment) bool { return a == nil || a.YieldsTo(o.Created) }
+
+// orphanCache saves opening the stores for each question.
+type orphanCache struct {
+	mu    sync.Mutex // guards the field below
+	found map[meta.Key]*orphan
+}
+
+// recoverOrphans assigns the streams of which this server has the best orphan. It waits for other servers.
+func (ce *clusterEngine) recoverOrphans() {
+	ce.orphans.mu.Lock()
+	maps.DeleteFunc(ce.orphans.found, func(k meta.Key, o *orphan) bool { return !o.isUnassigned(ce.assignments.Get(k.Account, k.Stream)) })
+	ce.orphans.mu.Unlock()
+	st := ce.node.State()
+	if !ce.isMetaCurrent() || st.Removed || slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
+		return
+	}
+	for _, acc := range ce.engine.accountList() {
+		for names := range slices.Chunk(acc.listUnassigned(), orphansPerRequest) {
+			reports, err := ce.askForOrphans(st, &orphanRequest{acc.name, names})
+			if err != nil {
+				ce.engine.log.Debugf("JetStream: ask for replicas without an assignment: %v", err)
+				break
+			}
+			for _, name := range names {
+				if servers := chooseOrphans(st, name, reports); len(servers) > 0 {
+					acc.assignOrphan(reports[0].Orphans[name], servers)
+				}
+			}
+		}
+	}
+}
+
+// listUnassigned returns the replicas that are offline because the meta group does not know their streams.
+func (acc *account) listUnassigned() []string {
+	acc.mu.RLock()
+	offline := maps.Clone(acc.offline)
+	acc.mu.RUnlock()
+	maps.DeleteFunc(offline, func(_, why string) bool { return why != errNotAssigned.Error() })
+	return slices.Sorted(maps.Keys(offline))
+}
+
+// askForOrphans returns the reports of all servers, this one's first.
+func (ce *clusterEngine) askForOrphans(st *cluster.State, q *orphanRequest) ([]*orphanReport, error) {
+	own, refused := ce.reportOrphans(q)
+	if refused != nil {
+		return nil, refused
+	}
+	reports := []*orphanReport{own}
+	for _, server := range st.Others(ce.engine.opts.ServerName) {
+		r := new(orphanReport)
+		if err := ce.rpc.Call(server, orphansMethod, q, r, ce.isStopped); err != nil {
+			return nil, err
+		}
+		reports = append(reports, r)
+	}
+	return reports, nil
+}
+
+func (ce *clusterEngine) isStopped() bool { return !ce.engine.isStarted() }
+
+// chooseOrphans returns the servers that are to have a stream, this one first. It returns nil unless this
+// server has the best orphan, and no server that is away can have a better one.
+func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (servers []string) {
+	own := reports[0].Orphans[name]
+	if own == nil {
+		return nil
+	}
+	var found []*orphan
+	for _, r := range reports {
+		if created, ok := r.Others[name]; ok && (created.IsZero() || !created.Before(own.Created)) {
+			return nil
+		}
+		if o := r.Orphans[name]; o != nil {
+			found = append(found, o)
+		}
+	}
+	slices.SortFunc(found, func(a, b *orphan) int { // of streams with the same name, the older ones were deleted
+		return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(b.LastSeq, a.LastSeq), cmp.Compare(b.Applied, a.Applied), cmp.Compare(a.Server, b.Server))
+	})
+	if found[0] != own {
+		return nil
+	}
+	replicas := max(own.config.Replicas, 1)
+	same := slices.DeleteFunc(slices.Clone(found), func(o *orphan) bool { return !o.Created.Equal(own.Created) })
+	if len(same) < replicas && len(reports) < st.ExpectedServers() {
+		return nil
+	}
+	for _, o := range found[:min(len(found), replicas)] {
+		servers = append(servers, o.Server)
+	}
+	return servers
+}
+
+// reportOrphans answers orphansMethod.
+func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Error) {
+	e := ce.engine
+	e.findAccount(q.Account) // which opens its streams
+	acc := e.account(q.Account)
+	if acc == nil || ce.opening.Load() || !e.isStarted() {
+		return nil, api.ErrClusterNotAvail
+	}
+	var logs []string
+	if ce.node.Call(func() { logs = ce.node.Host().Saved() }) != nil {
+		return nil, api.ErrClusterNotAvail
+	}
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	r := &orphanReport{Orphans: make(map[string]*orphan), Others: make(map[string]time.Time)}
+	for _, name := range q.Streams {
+		why := acc.offlineReason(name)
+		if s := acc.stream(name); s != nil {
+			r.Others[name] = s.Created
+			continue
+		} else if why == "" {
+			continue
+		}
+		if why == errNotAssigned.Error() {
+			o, err := acc.findOrphan(name)
+			if err != nil {
+				acc.takeOffline(name, err)
+			} else if o.isUnassigned(acc.assignment(name)) && !slices.Contains(logs, o.group) {
+				r.Orphans[name] = o
+				continue
+			}
+		}
+		r.Others[name] = time.Time{}
+	}
+	return r, nil
+}
+
+// findOrphan reads how far an offline replica is. change is held.
+func (acc *account) findOrphan(name string) (*orphan, error) {
+	cache, k := &acc.engine.cluster.Load().orphans, meta.Key{Account: acc.name, Stream: name}
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if o := cache.found[k]; o != nil {
+		return o, nil
+	}
+	dir := path.Join(acc.directory(), name)
+	m, _, err := layout.ReadStream(acc.engine.opts.FS, dir)
+	if err != nil {
+		return nil, err
+	}
+	if m.Name != name {
+		return nil, fmt.Errorf("it has no assignment, and its directory does not have the name of its stream %q: rename it while the server is stopped", m.Name)
+	}
+	s := stream.New(acc.streamEnv, m.Config, m.Created, dir)
+	s.Replicated = true
+	if err := s.Open(m.Config); err != nil {
+		return nil, err
+	}
+	state := s.Messages.State()
+	o := &orphan{
+		Server: acc.engine.opts.ServerName, Created: m.Created, LastSeq: state.LastSeq, Applied: state.Applied,
+		config: m.Config, group: m.Group, identity: s.Messages.(*file.Store).Identity(),
+	}
+	if err := acc.closeUnstarted(s); err != nil {
+		return nil, err
+	}
+	if cache.found == nil {
+		cache.found = make(map[meta.Key]*orphan)
+	}
+	cache.found[k] = o
+	return o, nil
+}
+
+// assignOrphan assigns a stream to servers, with this one as the holder. The reconciler does the rest. After
+// an error it is tried again.
+func (acc *account) assignOrphan(o *orphan, servers []string) {
+	name, e := o.config.Name, acc.engine
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	if acc.offlineReason(name) != errNotAssigned.Error() || !o.isUnassigned(acc.assignment(name)) || !e.isStarted() {
+		return
+	}
+	// A replica that names another group than its assignment would be quarantined. And the new group has
+	// a new name, since a server may yet return with the log of the former one.
+	s := stream.New(acc.streamEnv, o.config, o.Created, path.Join(acc.directory(), name))
+	entry := &meta.Record{
+		ID: identity(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, Identity: o.identity,
+		Group: fmt.Sprintf("S-%s-r%08x", identity(s), crc32.ChecksumIEEE([]byte(o.group))),
+	}
+	if err := s.Save(o.config); err != nil {
+		e.log.Errorf("JetStream stream '%s > %s': assign it again: %v", acc.name, name, err)
+		return
+	}
+	switch err := e.cluster.Load().registrar.Assign(acc.name, entry, o.config, true); {
+	case err == nil:
+		e.log.Warnf("JetStream stream '%s > %s' had lost its assignment, and continues from this server's replica, which is the most advanced: its last sequence is %d", acc.name, name, o.LastSeq)
+	case err.IsTaken():
+		acc.takeOffline(name, errTaken)
+	default:
+		e.log.Debugf("JetStream stream '%s > %s': assign it again: %v", acc.name, name, err)
+	}
+}

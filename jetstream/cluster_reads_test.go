@@ -1,0 +1,50 @@
+package jetstream
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// A stream comes after the deleted one of its name, also if a server with a fast clock made that. [JC-83]
+func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := startBench(t, vfs.NewMem(), nil).engine
+		tenant, ce, ahead := e.accountList()[0], new(clusterEngine), time.Now().Add(time.Hour)
+		ce.assignments.Note(meta.Key{Account: tenant.name, Stream: "S"}, &meta.Record{Created: ahead, Deleted: time.Now()})
+		e.cluster.Store(ce)
+		defer e.cluster.Store(nil)
+		s, err := tenant.newStream(&api.StreamConfig{Name: "S", Storage: api.MemoryStorage})
+		if err != nil || !s.Created.After(ahead) {
+			t.Errorf("created %v, %v; its predecessor %v", s.Created, err, ahead)
+		}
+	})
+}
+
+// Held gets count against the limit until they have ended, and a queue has one goroutine.
+func TestHeldReadsAreBounded(t *testing.T) {
+	t.Parallel()
+	var h heldReads
+	var k readQueueKey
+	push := func(wantOK, wantFirst bool) {
+		t.Helper()
+		if ok, first := h.push(k, new(stream.DirectGet)); ok != wantOK || first != wantFirst {
+			t.Fatalf("with %d held: ok %v, first %v", h.count, ok, first)
+		}
+	}
+	push(true, true)
+	h.take(k, 0)
+	for range maxHeldReads - 1 {
+		push(true, false)
+	}
+	push(false, false)
+	if rest := h.take(k, len(h.take(k, 1))); len(rest) != 0 || h.count != 0 || len(h.queues) != 0 {
+		t.Fatalf("%d gets and %d queues are left", h.count, len(h.queues))
+	}
+	push(true, true)
+}

@@ -1,0 +1,281 @@
+package jetstream
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// This file observes what the server has of a stream, and takes the steps that reconcile.Next chooses.
+
+// streamsPerLock is how many streams are reconciled before others get the account's lock. With one
+// at a time, a burst of creates would keep this server from opening the replicas that other servers'
+// creates wait for.
+const streamsPerLock = 32
+
+// pass is one run of the reconciler over some streams of an account.
+type pass struct {
+	*clusterEngine
+	name    string
+	account *account // nil while the account has no JetStream here
+
+	loaded      bool                       // loading the account was tried
+	current     bool                       // isMetaCurrent, before that
+	stored      map[string][]layout.Stored // by stream; nil until it is needed
+	quarantined *[]layout.Quarantined      // likewise
+}
+
+// reconcileStreams implements reconcile.Loop's Reconcile. It may wait for the account's resolver and
+// for the meta leader.
+func (ce *clusterEngine) reconcileStreams(account string, streams []string) (results []reconcile.Result) {
+	if ce.opening.Load() {
+		return slices.Repeat([]reconcile.Result{{State: reconcile.Starting, Why: "the server waits for the meta group"}}, len(streams))
+	}
+	p := &pass{clusterEngine: ce, name: account, current: ce.isMetaCurrent()}
+	for len(results) < len(streams) {
+		rest := streams[len(results):]
+		if p.account = ce.engine.account(account); p.account != nil {
+			results = p.reconcileLocked(results, rest[:min(len(rest), streamsPerLock)])
+		} else if r := p.reconcileStream(rest[0]); ce.engine.account(account) == nil { // or again, with the account
+			results = append(results, r)
+		}
+	}
+	return results
+}
+
+// reconcileLocked appends the results for streams, or nothing if the account has just lost JetStream.
+func (p *pass) reconcileLocked(results []reconcile.Result, streams []string) []reconcile.Result {
+	p.account.change.Lock()
+	defer p.account.change.Unlock()
+	for _, name := range streams {
+		if p.engine.account(p.name) != p.account {
+			break
+		}
+		results = append(results, p.reconcileStream(name))
+	}
+	return results
+}
+
+// reconcileStream takes steps until the stream agrees with its assignment, or one comes up again.
+func (p *pass) reconcileStream(name string) reconcile.Result {
+	k := meta.Key{Account: p.name, Stream: name}
+	var taken []reconcile.Action
+	for p.engine.isStarted() {
+		want := p.assignments.Get(p.name, name)
+		have := p.observe(k, want)
+		step := reconcile.Next(want, have)
+		r := reconcile.Result{State: reconcile.Waiting, Why: step.Why, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
+		switch {
+		case step.Action == reconcile.Done:
+			return reconcile.Result{}
+		case step.Action == reconcile.Wait || slices.Contains(taken, step.Action):
+			if r.NoAccount && !p.current { // the servers that have its token may not be connected yet
+				r.State = reconcile.Starting
+			}
+			return r
+		}
+		taken = append(taken, step.Action)
+		if err := p.take(step.Action, k, want); err != nil {
+			r.State, r.Why = reconcile.Failed, step.Why+": "+err.Error()
+			if p.reconciler.Status(k).Result != r {
+				p.engine.log.Errorf("JetStream stream '%s > %s': %s", p.name, name, r.Why)
+			}
+			return r
+		}
+	}
+	return reconcile.Result{} // the streams have ended, and are on disk
+}
+
+// isMetaCurrent reports whether the meta group has a leader, and this server has caught up with it.
+func (ce *clusterEngine) isMetaCurrent() bool {
+	st := ce.node.State()
+	return st.Usable && st.Leader != "" && st.CaughtUp
+}
+
+// observe returns what this server has of a stream.
+func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
+	acc := p.account
+	have := &reconcile.Local{Server: p.engine.opts.ServerName, MetaCurrent: p.isMetaCurrent(), Account: acc != nil, Remains: p.hasRemains(k, want)}
+	if acc == nil {
+		if files := p.findDeleted(k, want); files != nil {
+			have.ID = files.ID
+		}
+		return have
+	}
+	have.Unconfirmed, have.Withdrawn = acc.unconfirmed(k.Stream) != nil, p.isAbandonedCreate(k, want)
+	have.Migrated = p.regroup.HasWaiting(k)
+	switch have.Offline = acc.offlineReason(k.Stream); have.Offline {
+	case errTaken.Error():
+		have.Cause = reconcile.NameTaken
+	case errNotAssigned.Error():
+		have.Cause = reconcile.Unassigned
+	}
+	s := acc.stream(k.Stream)
+	have.Superseded = (s != nil || have.Cause == reconcile.NameTaken) && acc.isSuperseded(k.Stream, want)
+	if s == nil {
+		return have
+	}
+	have.ID = identity(s)
+	rep := acc.replica(s)
+	if rep == nil {
+		return have
+	}
+	have.Replica = &reconcile.Replica{
+		Group: rep.Group(), Members: rep.Wanted(), Removed: rep.Ended(), LeftOut: rep.LeftOut(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
+		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
+	}
+	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
+	if have.Replica.Leads && want != nil && want.StreamConfig != nil {
+		others := rep.Progress()
+		have.Replica.Alone, have.Replica.Difference = rep.AloneFor(others), p.describeDifference(k, want, others)
+	}
+	return have
+}
+
+// findDeleted returns the directory of a stream that was deleted, nil if the account has none.
+func (p *pass) findDeleted(k meta.Key, want *meta.Assignment) *layout.Stored {
+	if want == nil || want.StreamConfig != nil && want.Replaces == "" && len(want.Deletions) == 0 {
+		return nil
+	}
+	if p.stored == nil {
+		p.stored = make(map[string][]layout.Stored)
+		for _, s := range layout.ListStored(p.engine.opts.FS, p.engine.dir(), p.name) {
+			p.stored[s.Name] = append(p.stored[s.Name], s)
+		}
+	}
+	for _, s := range p.stored[k.Stream] {
+		if want.Deletes(s.ID) {
+			return &s
+		}
+	}
+	return nil
+}
+
+// take takes one step.
+func (p *pass) take(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
+	switch action {
+	case reconcile.LoadAccount:
+		if use := p.engine.opts.Use; use != nil && !p.loaded {
+			p.loaded = true
+			use(p.name)
+		}
+		return nil
+	case reconcile.DeleteFiles:
+		files := p.findDeleted(k, want)
+		_, err := p.engine.discardStored(p.name, files)
+		p.stored[k.Stream] = slices.DeleteFunc(p.stored[k.Stream], func(s layout.Stored) bool { return s.Dir == files.Dir })
+		return err
+	case reconcile.DeleteRemains:
+		return p.deleteRemains(k, want)
+	default:
+		p.quarantined = nil // the step may add one
+		return p.account.take(action, k, want)
+	}
+}
+
+// take takes a step that needs the account. change is held.
+func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignment) error {
+	s := acc.stream(k.Stream)
+	switch rep := acc.replica(s); action {
+	case reconcile.Delete:
+		return acc.removeStream(s)
+	case reconcile.Drop:
+		return acc.dropReplica(s)
+	case reconcile.Settle:
+		return acc.settleUnconfirmed(k, want)
+	case reconcile.Unassign:
+		return acc.engine.cluster.Load().withdrawAbandoned(k, want)
+	case reconcile.ContinueAlone:
+		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one goes on", acc.name, k.Stream)
+		return rep.ContinueAlone()
+	case reconcile.Create:
+		return acc.openReplica(want, false)
+	case reconcile.Recreate:
+		return acc.renewInMemory(want)
+	case reconcile.Recover:
+		acc.recoverOffline(k.Stream)
+	case reconcile.Reopen:
+		acc.reopenReplica(s)
+	case reconcile.Replace:
+		return acc.replaceReplica(s, rep, want)
+	case reconcile.Quarantine:
+		return acc.quarantine(k.Stream)
+	case reconcile.Retire:
+		return acc.retire(k.Stream)
+	case reconcile.QuarantineMigrated:
+		return acc.engine.cluster.Load().regroup.Quarantine(k)
+	case reconcile.Bootstrap:
+		return acc.growToGroup(s, want)
+	case reconcile.SetMembers:
+		rep.Want(want.Members)
+	case reconcile.Complete:
+		acc.completeReplicas(rep, want)
+	case reconcile.Dissolve:
+		return acc.shrinkToOne(rep, want)
+	default:
+	}
+	return nil
+}
+
+// recoverOffline tries again to open a stream that is offline. change is held.
+func (acc *account) recoverOffline(name string) {
+	if err := acc.reopenStream(path.Join(acc.directory(), name)); err != nil {
+		acc.takeOffline(name, err)
+	} else {
+		acc.endOffline(name)
+	}
+}
+
+// replaceReplica quarantines a replica, and creates an empty one if the stream is assigned to this
+// server. change is held.
+func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want *meta.Assignment) error {
+	if err := errors.Join(acc.closeStream(s), acc.quarantineReplica(s)); err != nil {
+		if layout.Look(acc.engine.opts.FS, s.Dir) == layout.HoldsStream { // a retry must not create a second one beside it
+			acc.reopenLater(s, err)
+		}
+		return err
+	}
+	if want.Group == "" || !slices.Contains(want.Members, acc.engine.opts.ServerName) {
+		return nil
+	}
+	return acc.openReplica(want, rep.IsWrong())
+}
+
+// isPartnerRemoved reports whether a replica is one of two, and the other one's server is lost and removed.
+func (ce *clusterEngine) isPartnerRemoved(rep *replica.Replica) bool {
+	partner := rep.LostPartner()
+	return partner != "" && ce.node.State().Memberships[partner].Removed
+}
+
+// isDueToReopen reports whether a replica has failed at least reopenInterval ago.
+func isDueToReopen(rep *replica.Replica) bool {
+	failed := rep.Failed()
+	return failed != nil && time.Since(*failed) > reopenInterval
+}
+
+// reconcileAccount queues the streams of an account that has gained or lost JetStream on this server.
+func (e *Engine) reconcileAccount(account string) {
+	ce := e.cluster.Load()
+	if ce == nil {
+		return
+	}
+	ce.assignments.Each(account, func(name string, _ *meta.Assignment) bool {
+		ce.reconciler.Add(meta.Key{Account: account, Stream: name})
+		return true
+	})
+}
+
+// retryPending reconciles all streams that do not agree now, rather than after their backoff.
+func (ce *clusterEngine) retryPending() {
+	for _, s := range ce.reconciler.Pending() {
+		ce.reconciler.Retry(s.Key)
+	}
+}

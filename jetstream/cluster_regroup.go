@@ -1,0 +1,101 @@
+package jetstream
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/migrate"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// newRegroup creates this server's Regrouper, which reassembles the streams of a former cluster.
+func (ce *clusterEngine) newRegroup() *migrate.Regrouper {
+	e := ce.engine
+	return migrate.NewRegrouper(migrate.RegroupOptions{
+		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
+		Begin: ce.beginMigrated, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.holdsStreams() },
+		Attend: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
+		Has: func(k meta.Key, last uint64) bool {
+			acc := e.account(k.Account)
+			return acc != nil && acc.replica(acc.stream(k.Stream)).HasAll(last)
+		},
+	})
+}
+
+// beginMigrated starts a former cluster's stream from the chosen copy, to be replicated to other
+// servers.
+func (ce *clusterEngine) beginMigrated(b *migrate.Beginning) error {
+	c := b.Copy
+	acc := ce.engine.account(c.Account)
+	if acc == nil {
+		return errors.New("the account is not in use")
+	}
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	m, _, err := layout.ReadPlaced(ce.engine.opts.FS, c.Dir)
+	if err != nil || m.Migrated == nil || acc.stream(c.Stream) != nil {
+		return err
+	}
+	if len(b.Consumers)+len(b.Deleted) > 0 {
+		if err := ce.engine.migration.SetConsumers(c.Account, c.Dir, m.Config, b.Consumers, b.Deleted); err != nil {
+			return err
+		}
+	}
+	s := stream.New(acc.streamEnv, m.Config, m.Created, c.Dir)
+	if c.Replicas <= 1 {
+		if err := s.Save(m.Config); err != nil { // it does not wait any more
+			return err
+		}
+		ce.regroup.RemoveWaiting(c)
+		if err := acc.recoverStream(c.Dir); err != nil {
+			acc.takeOffline(c.Stream, err)
+		}
+		return nil
+	}
+	m.Config.Replicas, s.Replicated = c.Replicas, true
+	if err := s.Open(m.Config); err != nil {
+		return err
+	}
+	entry := &meta.Record{
+		ID: c.ID, Members: b.Servers, Created: s.Created, BootstrapServer: ce.engine.opts.ServerName, Group: "S-" + c.ID,
+		Identity: s.Messages.(*file.Store).Identity(), Migrated: &c.Migrated,
+	}
+	if err := ce.registrar.Assign(acc.name, entry, m.Config, true); err != nil {
+		s.ReturnQuota()
+		return errors.Join(err, s.Messages.Close())
+	}
+	ce.regroup.RemoveWaiting(c)
+	_, _, err = acc.bootstrapGroup(s, entry)
+	return err
+}
+
+// completeReplicas gives the copies that a stream lacks to servers that have come since; this server
+// leads it. Of a former cluster's stream it notes that nobody begins the group again, once a second
+// copy has everything. change is held. [JC-37]
+func (acc *account) completeReplicas(rep *replica.Replica, a *meta.Assignment) {
+	if a.Group != rep.Group() {
+		return
+	}
+	ce := acc.engine.cluster.Load()
+	entry := *a.Record
+	if len(a.Members) < a.StreamConfig.Replicas {
+		if servers, err := ce.placer.PlaceWithout(ce.node.State(), a, func(string) bool { return false }); err == nil {
+			entry.Members = servers
+		}
+	}
+	if a.Migrated != nil && a.BootstrapServer != "" && slices.ContainsFunc(rep.Progress(), func(c raft.Progress) bool { return !c.Learns() }) && rep.Stream.SaveGroup(a.Group) == nil {
+		entry.BootstrapServer = ""
+	}
+	if entry.BootstrapServer == a.BootstrapServer && len(entry.Members) == len(a.Members) {
+		return
+	}
+	if err := ce.registrar.Assign(acc.name, &entry, a.StreamConfig, false); err != nil {
+		acc.engine.log.Debugf("JetStream stream %s: %v", rep.Stream.Name, err)
+	}
+}

@@ -1,0 +1,372 @@
+package jetstream
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// A replicated stream is open on all servers that have a copy. The copies form a group
+// (jetstream/internal/replica), whose leader serves the stream. The list of streams names those servers, and
+// each of them acts on it (reconcile.go).
+
+// replica returns the Member of a stream, nil for a stream with a single copy.
+func (acc *account) replica(s *stream.Stream) *replica.Replica {
+	if ce := acc.engine.cluster.Load(); ce != nil && s != nil {
+		return ce.replicas.OfStream(s)
+	}
+	return nil
+}
+
+// joinGroup returns the copy for a group that has taken this server in, nil if there is none, or
+// not yet.
+func (ce *clusterEngine) joinGroup(group string) raft.StateMachine {
+	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
+	// heartbeat would make the whole journal look set back.
+	rep := ce.replicas.OfGroup(group)
+	if rep == nil || rep.HasLeft() {
+		return nil // a nil interface, not a nil *Member
+	}
+	ce.node.Enqueue(rep.FindGroup)
+	return rep
+}
+
+// addReplicas lists a new, open stream and founds its group, which the given servers then join. The
+// stream serves once one of the other servers has its copy.
+func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
+	ce := acc.engine.cluster.Load()
+	if ce == nil {
+		return api.ErrStreamReplicasNotSupported
+	}
+	entry := &meta.Record{ID: identity(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.Messages.(*file.Store).Identity()}
+	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
+		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil { // it would be served after a restart
+			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
+		}
+		return err
+	}
+	if err := acc.beginGroup(s, entry); err != nil {
+		acc.reopenLater(s, err)
+		return api.ErrStreamCreate.With(err)
+	}
+	return nil
+}
+
+// createTimeout bounds the wait for a new stream's other replicas on servers that are only slow.
+const createTimeout = 15 * time.Second
+
+// awaitServed waits until a new replicated stream has a leader, and reports whether it has. It gives up
+// after peers.Patience unless a majority of its servers is online and reports no obstacle.
+func (acc *account) awaitServed(rep *replica.Replica) bool {
+	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
+	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval) && rep.Leadership().Leader == ""; {
+		if time.Since(began) < rpc.Timeout {
+			continue
+		}
+		a, st := ce.assignments.Live(k.Account, k.Stream), ce.node.State()
+		if a == nil || time.Since(began) > createTimeout || !acc.engine.isStarted() {
+			return false
+		}
+		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.Obstacle(server, k) != "" })
+		if 2*len(able) <= len(a.Members) {
+			return false
+		}
+	}
+	return true
+}
+
+// beginGroup founds the group of an open stream with one copy, and returns when the group is on
+// disk. Until then the stream's folder does not name the group, so a restart founds it again. After
+// an error other than errNoResponse the stream is closed.
+func (acc *account) beginGroup(s *stream.Stream, l *meta.Record) error {
+	rep, found, err := acc.bootstrapGroup(s, l)
+	if err != nil {
+		return err
+	}
+	if !found && !rep.AwaitBootstrapped(rpc.Timeout) {
+		return errNoResponse
+	}
+	if err = s.SaveGroup(l.Group); err != nil {
+		return errors.Join(err, acc.closeStream(s))
+	}
+	return nil
+}
+
+// bootstrapGroup is beginGroup without the waiting. It reports whether the group already existed.
+func (acc *account) bootstrapGroup(s *stream.Stream, l *meta.Record) (rep *replica.Replica, found bool, err error) {
+	if rep, err = acc.newReplica(s, l.Group); err != nil {
+		return nil, false, err
+	}
+	s.Start()
+	acc.registerStream(s)
+	found, err = rep.Restart()
+	if err == nil && !found {
+		err = rep.Bootstrap()
+	}
+	if err != nil {
+		return nil, false, errors.Join(err, acc.closeStream(s))
+	}
+	rep.Want(l.Members)
+	return rep, found, nil
+}
+
+// newReplica makes an open stream a copy, without starting it. After an error the stream is closed.
+func (acc *account) newReplica(s *stream.Stream, group string) (*replica.Replica, error) {
+	ce := acc.engine.cluster.Load()
+	k := meta.Key{Account: acc.name, Stream: s.Name}
+	var rep *replica.Replica
+	rep, err := replica.New(s, replica.Options{
+		Server: acc.engine.opts.ServerName, Group: group, Groups: ce.node,
+		Ask:        replica.AskPeers(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
+		CanCompare: func() bool { return ce.node.State().CanCompare() },
+		Led:        func() { acc.publishElected(s, rep) },
+		Ended:      func() { ce.reconciler.Add(k) },
+		HasSpace:   acc.engine.reserve.Takes,
+		IsFull:     func(server string) bool { return ce.node.State().IsDiskFull(server) },
+	})
+	if err != nil {
+		return nil, errors.Join(err, acc.closeUnstarted(s))
+	}
+	ce.replicas.Add(rep)
+	return rep, nil
+}
+
+// closeUnstarted closes a stream that is open and has no goroutine yet.
+func (acc *account) closeUnstarted(s *stream.Stream) error {
+	acc.leaveGroup(s, false)
+	s.ReturnQuota()
+	return s.Messages.Close()
+}
+
+// leaveGroup closes the group of a replicated stream on this server. If forget is set, the group is
+// also removed from the journal.
+func (acc *account) leaveGroup(s *stream.Stream, forget bool) {
+	rep := acc.replica(s)
+	if rep == nil {
+		return
+	}
+	if err := rep.Leave(forget); err != nil {
+		acc.engine.log.Debugf("JetStream stream '%s > %s': %v", acc.name, s.Name, err)
+	}
+	acc.engine.cluster.Load().replicas.Remove(rep)
+}
+
+// quarantine renames a folder that has a stream's name but holds another stream, or another copy,
+// which frees the name. change is held.
+func (acc *account) quarantine(name string) error {
+	aside, err := layout.Quarantine(acc.engine.opts.FS, path.Join(acc.directory(), name))
+	if err != nil {
+		return err
+	}
+	acc.engine.log.Noticef("JetStream stream '%s > %s': what was here before is kept in %s", acc.name, name, aside)
+	acc.endOffline(name)
+	return nil
+}
+
+// quarantineReplica keeps a copy that the others have gone on without. A standalone server can serve it.
+func (acc *account) quarantineReplica(s *stream.Stream) error {
+	s.Group = ""
+	return errors.Join(s.Save(s.Config()), acc.quarantine(path.Base(s.Dir)))
+}
+
+// growToGroup makes a stream with one copy the first member of its group. change is held.
+func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
+	var lost error
+	failed := s.Call(func() {
+		for _, c := range s.VisibleConsumers() {
+			lost = errors.Join(lost, c.StoreState())
+		}
+	})
+	if lost = errors.Join(lost, failed); lost != nil {
+		acc.engine.log.Warnf("JetStream stream '%s > %s': keep the consumers that are in memory: %v", acc.name, s.Name, lost)
+	}
+	if err := acc.closeStream(s); err != nil {
+		acc.reopenLater(s, err) // or the reconciler would take it for missing
+		return err
+	}
+	next := stream.New(acc.streamEnv, a.StreamConfig, s.Created, s.Dir)
+	next.Replicated, next.Identity = true, a.Identity
+	err := next.Open(a.StreamConfig)
+	if err == nil {
+		err = acc.beginGroup(next, a.Record)
+	}
+	acc.reopenLater(next, err)
+	return err
+}
+
+// shrinkToOne ends the group of a stream that has one copy left, which is here, and goes on without it.
+func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error {
+	if err := rep.Save(); err != nil { // after a crash the group's log is not read
+		return err
+	}
+	entry, ce, s := *a.Record, acc.engine.cluster.Load(), rep.Stream
+	if rep.HasAllAcknowledged() && entry.Group != "" {
+		entry.NoteDissolved()
+	}
+	entry.Group, entry.Identity, entry.BootstrapServer = "", 0, ""
+	if err := ce.registrar.Assign(acc.name, &entry, a.StreamConfig, false); err != nil {
+		return err
+	}
+	ce.assignments.AwaitAlone(meta.Key{Account: acc.name, Stream: s.Name})
+	err := errors.Join(s.SaveGroup(""), acc.closeStream(s))
+	if err == nil { // all of it is on disk
+		_ = rep.Leave(true)
+		err = acc.reopenStream(s.Dir)
+	}
+	if err != nil {
+		acc.takeOffline(s.Name, err)
+	}
+	return err
+}
+
+// openReplica creates a new copy of a stream, for its group to add or, if belongs is set, to replace
+// the copy that the group had here. change is held.
+func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
+	if r := acc.engine.reserve; r.IsFull() && !r.Takes(newReplicaBytes) {
+		return errDiskFull
+	}
+	dir, err := acc.locateDir(a.StreamConfig.Name)
+	if err != nil {
+		return err
+	}
+	s := stream.New(acc.streamEnv, a.StreamConfig, a.Created, dir)
+	s.Replicated, s.Identity, s.Group = true, a.Identity, a.Group
+	if err = s.Save(a.StreamConfig); err == nil {
+		err = s.Open(a.StreamConfig)
+	}
+	if err != nil {
+		return errors.Join(err, acc.discardStream(s))
+	}
+	rep, err := acc.newReplica(s, a.Group)
+	if err != nil {
+		return errors.Join(err, acc.discardStream(s))
+	}
+	if !belongs {
+		err = rep.RejoinEmpty()
+	}
+	if err != nil { // what stays would be a second copy after a restart
+		return errors.Join(err, acc.closeUnstarted(s), acc.discardStream(s))
+	}
+	s.Start()
+	acc.registerStream(s)
+	if belongs {
+		_, err = rep.Restart()
+	}
+	rep.Want(a.Members)
+	return err
+}
+
+// assignment returns the list's entry for a stream, nil if there is none.
+func (acc *account) assignment(name string) *meta.Assignment {
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		return ce.assignments.Get(acc.name, name)
+	}
+	return nil
+}
+
+// recoverReplica reopens a copy from disk when the list or its folder says that the stream is
+// replicated. change is held.
+func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
+	switch {
+	case acc.engine.cluster.Load() == nil:
+		return errAlone
+	case a == nil || a.YieldsTo(s.Created):
+		return errNotAssigned
+	case a.Deletes(identity(s)) || a.ID == identity(s) && a.Drops(s.Group, acc.engine.opts.ServerName): // meanwhile
+		acc.engine.forgetGroup(s.Group)
+		return acc.discardStream(s)
+	case a.ID != identity(s):
+		return errTaken
+	case s.Group != "" && s.Group != a.Group:
+		return acc.quarantineReplica(s)
+	case s.Group == "" && a.BootstrapServer != acc.engine.opts.ServerName:
+		return errTaken // it was an unreplicated stream, or a folder that somebody copied
+	}
+	s.Replicated, s.Identity = true, a.Identity // a store that has never had a message has none on disk
+	if err := s.Open(a.StreamConfig); err != nil {
+		return err
+	}
+	if s.Group != a.Group {
+		if err := acc.beginGroup(s, a.Record); !errors.Is(err, errNoResponse) {
+			return err
+		}
+		return nil
+	}
+	rep, err := acc.newReplica(s, a.Group)
+	if err != nil {
+		return err
+	}
+	s.Start()
+	acc.registerStream(s)
+	if _, err = rep.Restart(); err != nil {
+		return errors.Join(err, acc.closeStream(s))
+	}
+	acc.engine.cluster.Load().reconciler.Add(meta.Key{Account: acc.name, Stream: s.Name})
+	return nil
+}
+
+var (
+	errAlone       = errors.New("it has copies on other servers: this one needs cluster_size to share streams with them")
+	errNotAssigned = errors.New("it is not in the list of streams: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
+	errNoResponse  = errors.New("the other servers that are to have it do not answer") // it serves later
+)
+
+// reopenInterval is how long to wait before a failed copy is reopened: the disk may be full.
+const reopenInterval = 10 * time.Second
+
+// reopenReplica closes and reopens a copy, which then gets what it lacks from the others. change is held.
+func (acc *account) reopenReplica(s *stream.Stream) {
+	_ = acc.closeStream(s) // a failed copy does not close cleanly
+	acc.reopenLater(s, acc.reopenStream(s.Dir))
+}
+
+// reopenLater takes a copy offline that could not be opened, and tries again after reopenInterval.
+// It does nothing if why is nil or errNoResponse.
+func (acc *account) reopenLater(s *stream.Stream, why error) {
+	if why == nil || errors.Is(why, errNoResponse) {
+		return
+	}
+	acc.takeOffline(s.Name, why)
+	time.AfterFunc(reopenInterval, func() {
+		acc.change.Lock()
+		defer acc.change.Unlock()
+		if acc.offlineReason(s.Name) == "" || acc.engine.account(acc.name) != acc || !acc.engine.isStarted() {
+			return // it was set aside, or has ended
+		}
+		err := acc.reopenStream(s.Dir)
+		if err == nil {
+			acc.endOffline(s.Name)
+		}
+		acc.reopenLater(s, err)
+	})
+}
+
+// maintainReplica does the periodic work for a replica on this server. It leaves to the reconciler
+// whatever may have to wait.
+func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
+	rep.Maintain()
+	ce.avoidFullDisks(rep)
+	k := meta.Key{Account: rep.Stream.Env.Account.Name(), Stream: rep.Stream.Name}
+	if rep.ShouldReportLost() {
+		if acc := ce.engine.account(k.Account); acc != nil {
+			acc.publishLost(rep)
+		}
+	}
+	// No event tells of a change in a group's members, so its leader looks each second.
+	who := rep.Leadership()
+	if isDueToReopen(rep) || rep.LacksLeader(cluster.ElectionTimeout) && ce.isPartnerRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
+		ce.reconciler.Retry(k)
+	}
+}

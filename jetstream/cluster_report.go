@@ -1,0 +1,88 @@
+package jetstream
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/reconcile"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// leaderTimeout is how long the list may lack a leader, or a copy lag, before that is a health problem.
+const leaderTimeout = 5 * time.Second
+
+// Node returns this server's part in the list of streams, nil if it shares none.
+func (e *Engine) Node() *cluster.Node {
+	if ce := e.cluster.Load(); ce != nil {
+		return ce.node
+	}
+	return nil
+}
+
+// metaGroup describes the group that keeps the list of streams, nil for a server that shares none. [JC-100]
+func (e *Engine) metaGroup() *api.MetaGroup {
+	ce := e.cluster.Load()
+	if ce == nil {
+		return nil
+	}
+	g := ce.node.State().MetaGroup(e.opts.ServerName, e.opts.ClusterName)
+	g.Pending = e.requests.Len()
+	g.Infos = min(int(e.infoRequests.Load()), g.Pending)
+	g.Requests = g.Pending - g.Infos
+	return g
+}
+
+// metaProblems returns what is wrong with the list of streams. After a start that includes streams
+// which are not open yet: they cannot report their own problems. [JC-96] [JC-102]
+func (e *Engine) metaProblems() []api.HealthProblem {
+	ce := e.cluster.Load()
+	if ce == nil {
+		return nil
+	}
+	st := ce.node.State()
+	if st.Usable && st.Leader != "" {
+		ce.leaderSeen.Store(time.Now().UnixNano())
+		if st.Removed {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.RemovedText(e.opts.ServerName)}}
+		}
+		if st.Misnamed != nil {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + st.Misnamed.Error()}}
+		}
+		isOpen := func(k meta.Key) bool {
+			if acc := e.account(k.Account); acc != nil {
+				return acc.stream(k.Stream) != nil
+			}
+			return ce.reconciler.Status(k).State == reconcile.Waiting // for an account that may never come
+		}
+		if ce.opening.Load() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.LacksReplica(e.opts.ServerName, isOpen)) {
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
+		}
+		return nil
+	}
+	if time.Since(time.Unix(0, ce.leaderSeen.Load())) < ce.healthTimeout() {
+		return nil
+	}
+	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}
+}
+
+// healthTimeout returns how long a problem may last before /healthz reports it. After a start it
+// is zero until everything has been current once: a rolling upgrade waits for that. [JC-96]
+func (ce *clusterEngine) healthTimeout() time.Duration {
+	if !ce.caughtUp.Load() {
+		return 0
+	}
+	return leaderTimeout
+}
+
+// streamProblems returns what is wrong with a stream, or with this server's copy of it. [JC-102]
+func (acc *account) streamProblems(s *stream.Stream) []api.HealthProblem {
+	list := s.HealthProblems()
+	if rep := acc.replica(s); rep != nil && rep.IsBehind(acc.engine.cluster.Load().healthTimeout()) {
+		text := fmt.Sprintf("JetStream stream '%s > %s' is not current: group node unhealthy", acc.name, s.Name)
+		list = append(list, api.HealthProblem{Type: "STREAM", Account: acc.name, Stream: s.Name, Text: text})
+	}
+	return list
+}

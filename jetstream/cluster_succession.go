@@ -1,0 +1,52 @@
+package jetstream
+
+import (
+	"path"
+
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// Of two streams with one name the newer one is served, and the older one is quarantined: it was deleted,
+// and its server has missed that. See meta.Stream.YieldsTo. [JC-98]
+
+// succeeds reports whether an unreplicated stream on this server's disk may replace the assigned streams
+// that it conflicts with.
+func (ce *clusterEngine) succeeds(account string, s *stream.Stream) bool {
+	older, ok := ce.assignments.Predecessors(account, s.Config(), s.Created)
+	return ok && len(older) > 0 && ce.lostMeta
+}
+
+// isSuperseded reports whether a stream that is open, or else offline, has a successor. want is the
+// assignment of its name. change is held.
+func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
+	streams := &acc.engine.cluster.Load().assignments
+	if s := acc.stream(name); s != nil {
+		return want != nil && want.ID != identity(s) && streams.HasSuccessor(acc.name, s.Config(), s.Created)
+	}
+	m, _, err := layout.ReadStream(acc.engine.opts.FS, path.Join(acc.directory(), name))
+	if err != nil {
+		return false
+	}
+	// A replica has no use after its successor was deleted too: its group is gone.
+	return streams.HasSuccessor(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
+}
+
+// retire quarantines a stream that has a successor. change is held.
+func (acc *account) retire(name string) error {
+	acc.engine.log.Warnf("JetStream stream '%s > %s' is not served any more: a newer stream has its name or subjects, so it was deleted while this server was away", acc.name, name)
+	s := acc.stream(name)
+	if s == nil {
+		return acc.quarantine(name)
+	}
+	err := acc.closeStream(s)
+	if s.Dir == "" {
+		return err
+	}
+	if err == nil {
+		err = acc.quarantineReplica(s)
+	}
+	acc.reopenLater(s, err)
+	return err
+}

@@ -1,0 +1,114 @@
+package jetstream
+
+import (
+	"errors"
+	"path"
+	"sync"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// A create writes the stream's directory first and its assignment second, and may fail in between.
+//
+// A kill leaves a directory without an assignment. The client has meanwhile created the stream on another
+// server, so whatever this one acknowledged would be lost: it is unconfirmed, and not served until the meta
+// leader has decided. A timeout may leave an assignment without a directory: it is abandoned, and withdrawn.
+
+// interruptedCreates are a server's unconfirmed and abandoned streams.
+type interruptedCreates struct {
+	unconfirmed sync.Map // meta.Key to the *stream.Stream, which is not open
+	abandoned   sync.Map // meta.Key to the stream's ID
+}
+
+// holdUnconfirmed holds a stream back that was found on disk, and reports whether it did: if it has no
+// assignment, and has never had a message or a consumer.
+func (acc *account) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool {
+	ce, a := acc.engine.cluster.Load(), acc.assignment(s.Name)
+	if ce == nil || !ce.node.StartedWithMeta() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == identity(s) || a.Deletes(identity(s))) {
+		return false
+	}
+	if layout.IsQuarantined(path.Base(s.Dir)) {
+		return false
+	}
+	look := stream.New(acc.streamEnv, m.Config, m.Created, s.Dir)
+	if look.Replicated = m.Config.Replicas > 1; look.Open(m.Config) != nil {
+		return false
+	}
+	used := look.Messages.State().LastSeq >= max(m.Config.FirstSeq, 1)
+	unreadable := layout.EachConsumer(acc.engine.opts.FS, s.Dir, func(layout.ConsumerNote) { used = true })
+	if acc.closeUnstarted(look) != nil || unreadable != nil || used {
+		return false
+	}
+	k := meta.Key{Account: acc.name, Stream: s.Name}
+	ce.interrupted.unconfirmed.Store(k, s)
+	ce.reconciler.Add(k)
+	return true
+}
+
+// unconfirmed returns the stream of a name that is held back, nil if there is none.
+func (acc *account) unconfirmed(name string) *stream.Stream {
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		if s, ok := ce.interrupted.unconfirmed.Load(meta.Key{Account: acc.name, Stream: name}); ok && s.(*stream.Stream).Env == acc.streamEnv {
+			return s.(*stream.Stream)
+		}
+	}
+	return nil
+}
+
+// settleUnconfirmed serves or discards a stream that is held back. One that conflicts with no other is
+// assigned, since it may as well be older than the meta group. The meta group is current, and change is held.
+func (acc *account) settleUnconfirmed(k meta.Key, want *meta.Assignment) error {
+	ce, s := acc.engine.cluster.Load(), acc.unconfirmed(k.Stream)
+	if want == nil || want.ID != identity(s) {
+		refused := api.ErrStreamNameExist
+		if s.Config().Replicas <= 1 && (want == nil || want.StreamConfig == nil && want.Deleted.Before(s.Created)) {
+			refused = acc.assign(s, s.Config())
+		}
+		switch {
+		case refused == nil:
+			ce.assignments.AwaitChanged(k, want)
+		case refused.IsTaken():
+			acc.engine.log.Noticef("JetStream stream '%s > %s': removing the empty directory of a create that did not finish", acc.name, s.Name)
+			err := acc.discardStream(s)
+			if err == nil {
+				ce.interrupted.unconfirmed.Delete(k)
+			}
+			return err
+		default:
+			return refused
+		}
+	}
+	ce.interrupted.unconfirmed.Delete(k)
+	if err := acc.reopenStream(s.Dir); err != nil {
+		acc.takeOffline(s.Name, err)
+	}
+	return nil
+}
+
+// noteAbandoned records that a new stream is given up after an error of the meta group, which may have
+// committed its assignment all the same.
+func (acc *account) noteAbandoned(s *stream.Stream, why *api.Error) {
+	if why != nil && errors.Is(why, api.ErrClusterNotAvail) {
+		ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: s.Name}
+		ce.interrupted.abandoned.Store(k, identity(s))
+		ce.reconciler.Add(k)
+	}
+}
+
+// isAbandonedCreate reports whether an assignment is that of a stream which this server has given up.
+func (ce *clusterEngine) isAbandonedCreate(k meta.Key, want *meta.Assignment) bool {
+	id, ok := ce.interrupted.abandoned.Load(k)
+	return ok && want != nil && want.StreamConfig != nil && want.ID == id
+}
+
+// withdrawAbandoned deletes the assignment of a stream that was never served.
+func (ce *clusterEngine) withdrawAbandoned(k meta.Key, want *meta.Assignment) error {
+	if err := ce.registrar.Unassign(k.Account, k.Stream, want.ID, ""); err != nil {
+		return err
+	}
+	ce.interrupted.abandoned.CompareAndDelete(k, want.ID)
+	return nil
+}

@@ -1,0 +1,71 @@
+package jetstream
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// Stored lists the accounts that have streams on disk, except those whose names are too long for a
+// folder.
+func (e *Engine) Stored() []string { return layout.Accounts(e.opts.FS, e.dir()) }
+
+// discardStream removes the files of a deleted or half-created stream, whose store is closed. A
+// crash leaves either the whole stream or remains that the next start removes.
+func (acc *account) discardStream(s *stream.Stream) error {
+	if s.Dir == "" {
+		return nil
+	}
+	return acc.keepForeign(s.Dir, layout.Discard(acc.engine.opts.FS, s.Dir))
+}
+
+// clearDir removes the folder of a deleted or incomplete stream. Files that midge did not create
+// are kept and reported.
+func (acc *account) clearDir(dir string) error {
+	return acc.keepForeign(dir, layout.Clear(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
+}
+
+// keepForeign returns the error of clearing a directory, except that files of others are only reported.
+func (acc *account) keepForeign(dir string, err error) error {
+	if errors.Is(err, layout.ErrForeign) {
+		acc.noteForeign(dir, layout.ErrForeign.Error())
+		return nil
+	}
+	return err
+}
+
+// noteForeign logs and records a folder that midge must not serve, change or remove.
+func (acc *account) noteForeign(dir, why string) {
+	acc.engine.log.Warnf("JetStream account %q: %s %s and is left alone", acc.name, dir, why)
+	acc.mu.Lock()
+	defer acc.mu.Unlock()
+	acc.foreign = append(acc.foreign, dir+" "+why)
+}
+
+// locateDir returns an unused folder for a new stream. It also avoids collisions on
+// case-insensitive file systems.
+func (acc *account) locateDir(streamName string) (dir string, err error) {
+	return layout.FreeDir(acc.engine.opts.FS, acc.directory(), streamName, func(name string) bool {
+		return acc.anyStream(func(s *stream.Stream) bool { return strings.EqualFold(name, path.Base(s.Dir)) })
+	})
+}
+
+// directory returns the account's folder. Accounts whose names differ only in case get distinct
+// folders on every file system.
+func (acc *account) directory() string {
+	acc.findDir.Do(func() {
+		e := acc.engine
+		names, _ := e.opts.FS.List(e.dir()) // there may be none yet
+		owner, _ := e.dirs.LoadOrStore(strings.ToLower(layout.FileName(acc.name)), acc.name)
+		name := layout.AccountDir(names, acc.name)
+		if owner != acc.name && !slices.Contains(names, name) {
+			name = layout.DistinctFileName(acc.name)
+		}
+		acc.dir = path.Join(e.dir(), name)
+	})
+	return acc.dir
+}

@@ -1,0 +1,601 @@
+package catchup
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/cryptotest"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/storetest"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// world is a stream on three servers. Everything happens in one goroutine, and what comes
+// next is drawn from a seed.
+type world struct {
+	rng     *rand.Rand
+	servers [copies]*server
+	links   [copies][copies][][]byte // frames on their way, from and to
+	cut     [copies][copies]bool
+	calm    bool
+	busy    bool  // whoever leads has no time to show its state
+	err     error // found by a machine
+
+	proposals []*storetest.Model // the stream behind each turn of any leader
+	agreed    []agreedTurn       // by index
+
+	// damaged is the server whose disk damages files of the stream, nil for none.
+	damaged *server
+	all     bool  // checkpoints and indexes, too
+	failure error // its last one
+
+	installed, fromCopies, takenBack, stopped, flipped, fetched int
+}
+
+const copies = 3
+
+// agreedTurn is a proposal that got an index for good.
+type agreedTurn struct{ index, proposal uint64 }
+
+type server struct {
+	world   *world
+	n       int
+	name    string
+	disk    *vfs.Mem
+	host    *raft.Host
+	batch   *raft.Batch
+	machine *machine
+}
+
+// Send implements [quorum.Transport].
+func (s *server) Send(to string, frame []byte) {
+	for i, o := range s.world.servers {
+		if o.name == to && !s.world.cut[s.n][i] {
+			s.world.links[s.n][i] = append(s.world.links[s.n][i], slices.Clone(frame))
+		}
+	}
+}
+
+// machine is a copy of the stream. It implements [quorum.Machine].
+type machine struct {
+	world  *world
+	store  *file.Store
+	source Sender
+	target Receiver
+
+	runner *storetest.Runner // of a leader
+	ahead  []uint64          // turns, by proposal
+	staged bool              // there is more that was not proposed yet
+	// unsure is up to where removals may have been done already, by the state that the copy
+	// was given.
+	unsure uint64
+	failed bool
+}
+
+// top returns the last index that any copy has applied.
+func (w *world) top() uint64 {
+	if len(w.agreed) == 0 {
+		return 0
+	}
+	return w.agreed[len(w.agreed)-1].index
+}
+
+// modelAt returns the stream as of an index.
+func (w *world) modelAt(index uint64) *storetest.Model {
+	for i := len(w.agreed) - 1; i >= 0; i-- {
+		if w.agreed[i].index <= index {
+			return w.proposals[w.agreed[i].proposal].Clone()
+		}
+	}
+	return storetest.NewModel(1, store.FileMsgBytes)
+}
+
+// problem notes what is wrong with a copy.
+func (m *machine) problem(err error) {
+	if d := m.world.damaged; err != nil && d != nil && d.machine == m && errors.Is(errors.Join(err, m.store.Sync()), store.ErrFailed) {
+		m.failed, m.world.failure = true, err // it is opened anew
+		return
+	}
+	if err != nil && m.world.err == nil {
+		m.world.err = err
+	}
+}
+
+// agree notes what was agreed on, and compares it with what others have at the same index.
+func (m *machine) agree(index, proposal uint64) {
+	w := m.world
+	if index > w.top() {
+		w.agreed = append(w.agreed, agreedTurn{index, proposal})
+	}
+	for i := len(w.agreed) - 1; i >= 0 && w.agreed[i].index >= index; i-- {
+		if w.agreed[i].index == index && w.agreed[i].proposal != proposal {
+			m.problem(fmt.Errorf("entry %d is turn %d here, and %d elsewhere", index, proposal, w.agreed[i].proposal))
+		}
+	}
+}
+
+func (m *machine) compare() {
+	at := m.store.State().Applied
+	if m.failed || at == 0 || at < m.unsure || len(m.ahead) > 0 || m.staged {
+		return
+	}
+	if d := m.world.damaged; d != nil && d.machine == m && !m.heal(m.world.modelAt(at)) {
+		return
+	}
+	if err := m.world.modelAt(at).Check(m.store); err != nil {
+		m.problem(fmt.Errorf("after entry %d: %w", at, err))
+	}
+}
+
+// heal reads a copy on a disk that damages files, has it become whole, and reports whether it is: it
+// needs the others for that.
+func (m *machine) heal(model *storetest.Model) bool {
+	err := m.readAll(model)
+	for more := true; more && err == nil; {
+		more, err = m.store.Maintain(0)
+	}
+	if err == nil { // what was read from memory before may come from the disk now
+		err = m.readAll(model)
+	}
+	if errors.Is(err, store.ErrAway) {
+		return false
+	}
+	m.problem(err)
+	return m.store.State().Lost.Count == 0
+}
+
+// readAll reads a damaged copy as a consumer does: nothing may be missing but what the others have
+// removed meanwhile.
+func (m *machine) readAll(model *storetest.Model) error {
+	s, later := m.store, map[uint64]bool{}
+	for _, x := range m.world.modelAt(m.world.top()).Msgs {
+		later[x.Seq] = true
+	}
+	if st := s.State(); st.Messages != uint64(len(model.Msgs)) {
+		return fmt.Errorf("it counts %d messages, want %d", st.Messages, len(model.Msgs))
+	}
+	var r store.Record
+	for _, want := range model.Msgs {
+		from := want.Seq
+		if !later[from] {
+			_ = s.Load(from, &r) // finds damage
+			continue
+		}
+		seq, err := s.Next(nil, from, &r)
+		if err != nil || seq != want.Seq || string(r.Payload) != want.Payload || string(r.Subject) != want.Subject || r.Time != want.Time || r.TTL != want.TTL {
+			return fmt.Errorf("message %d is %d, %q: %w", want.Seq, seq, r.Payload, err)
+		}
+	}
+	return nil
+}
+
+// flip damages the stream's files on a server: a few bits, the end of one, or a whole one.
+func (s *server) flip() {
+	var names []string
+	for _, name := range s.disk.Files() {
+		if strings.HasPrefix(name, "stream/") && (strings.HasSuffix(name, ".seg") || s.world.all) && len(s.disk.Bytes(name)) > 0 {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	rng := s.world.rng
+	name := names[rng.IntN(len(names))]
+	b := s.disk.Bytes(name)
+	s.world.flipped++
+	switch rng.IntN(10) {
+	case 0:
+		s.disk.Cut(name, int64(rng.IntN(len(b))))
+	default:
+		for range 1 + rng.IntN(3) {
+			b[rng.IntN(len(b))] ^= 1 << rng.IntN(8)
+		}
+	}
+}
+
+// whole reports whether no copy is damaged any more.
+func (w *world) whole() bool {
+	return w.damaged == nil || w.damaged.machine.heal(w.modelAt(w.top())) && !w.damaged.machine.failed
+}
+
+func (m *machine) Applied() uint64 { return m.store.State().Applied }
+
+func (m *machine) Apply(index uint64, entry []byte) error {
+	m.agree(index, binary.LittleEndian.Uint64(entry))
+	if err := m.store.Apply(index, entry[8:], func(*store.Record) {}); err != nil {
+		return err
+	}
+	m.compare()
+	return nil
+}
+
+func (m *machine) Committed(index uint64) error {
+	proposal := m.ahead[0]
+	m.ahead = m.ahead[1:]
+	m.agree(index, proposal)
+	if err := m.store.Release(index); err != nil {
+		return err
+	}
+	m.compare()
+	return nil
+}
+
+func (m *machine) Lead(uint64) {
+	model := m.world.modelAt(m.store.State().Applied)
+	m.runner = storetest.NewRunner(m.world.rng.Uint64(), m.store, model)
+	m.runner.Clock = max(m.runner.Clock, model.LastTime)
+	m.problem(m.store.SetLimits(model.Limits))
+}
+
+func (m *machine) Follow(string) {
+	m.world.takenBack += len(m.ahead)
+	m.runner, m.ahead, m.staged = nil, nil, false
+	m.problem(m.store.Rollback())
+	m.compare()
+}
+
+func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
+	if m.world.busy && m.runner != nil {
+		return nil, store.ErrUncommitted
+	}
+	return m.source.Snapshot(m.store, index, ask)
+}
+
+func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
+	ask, err := m.target.InstallSnapshot(m.store, index, part, first, func(*store.Record) {})
+	if ask == nil && err == nil {
+		m.world.installed++
+		if m.world.busy {
+			m.world.fromCopies++
+		}
+		m.unsure = m.world.top()
+	}
+	return ask, err
+}
+
+func (m *machine) End(err error) { m.problem(fmt.Errorf("the group has ended: %w", err)) }
+
+// turn has a leader do something and propose it.
+func (s *server) turn(g *raft.Group) error {
+	m := s.machine
+	if m.runner == nil || len(m.ahead) > 2 {
+		return nil
+	}
+	damaged := s == s.world.damaged && !m.heal(m.runner.Model)
+	if damaged && !m.staged { // sizes of what is damaged are guesses
+		return nil
+	}
+	m.staged = true
+	for range 1 + s.world.rng.IntN(3) {
+		if s.world.calm || damaged { // what could not be proposed before, for which healing waits
+			break
+		}
+		err := m.runner.Step()
+		if st, want := m.store.State(), m.runner.Model.Totals(); s == s.world.damaged && (st.Messages != want.Messages || st.Bytes != want.Bytes) {
+			return store.ErrUncommitted // a limit has removed by the guessed size of what was just found damaged
+		}
+		if err != nil {
+			return err
+		}
+	}
+	var err error
+	perr := g.Propose(func(index uint64) (changes []byte) {
+		changes, err = m.store.Changes(index)
+		m.staged = false
+		if err != nil || changes == nil {
+			return nil
+		}
+		proposal := uint64(len(s.world.proposals))
+		m.ahead = append(m.ahead, proposal)
+		s.world.proposals = append(s.world.proposals, m.runner.Model.Clone())
+		return append(binary.LittleEndian.AppendUint64(nil, proposal), changes...)
+	})
+	return errors.Join(err, perr)
+}
+
+const group = "ORDERS"
+
+var _ [raft.MaxPartBytes - MaxPieceBytes]struct{} // a piece fits into a part
+
+// newMachine opens the copy on a server's disk.
+func (s *server) newMachine() (*machine, error) {
+	st, err := file.Open(file.Options{
+		FS: s.disk, Dir: "stream", Identity: 7, Sync: file.SyncInterval, Replicated: true,
+		SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60_000, Compress: s.n == 1,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if d := st.Recovery().Damage; len(d) > 0 && s.world.damaged != s {
+		return nil, fmt.Errorf("damage: %v", d)
+	}
+	st.HealFrom(s.fetcher().Fetch)
+	unsure := uint64(0)
+	if s.machine != nil {
+		unsure = s.machine.unsure
+	}
+	if s == s.world.damaged { // it may end before removals that a compaction has already done
+		unsure = s.world.top()
+	}
+	s.machine = &machine{world: s.world, store: st, unsure: unsure}
+	s.machine.compare()
+	return s.machine, nil
+}
+
+// fetcher reads messages of the other copies.
+func (s *server) fetcher() *Fetcher {
+	return &Fetcher{
+		Group: group,
+		Servers: func() (list []string, _ error) {
+			for _, o := range s.world.servers {
+				if o != s {
+					list = append(list, o.name)
+				}
+			}
+			return list, nil
+		},
+		Ask: func(name string, q *Request, a *Response) error {
+			for i, o := range s.world.servers {
+				if o.name == name && o.host != nil && !s.world.cut[s.n][i] {
+					*a = *Serve(o.machine.store, q)
+					s.world.fetched += min(1, len(a.Piece))
+					return nil
+				}
+			}
+			return errors.New("it does not answer")
+		},
+	}
+}
+
+// start starts a server on what is on its disk.
+func (s *server) start() error {
+	j, err := journal.Open(journal.Options{
+		Store:       file.Options{FS: s.disk, Dir: "journal", SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60_000},
+		RecentBytes: 4000,
+	})
+	if err != nil {
+		return err
+	}
+	m, err := s.newMachine()
+	if err != nil {
+		return err
+	}
+	s.host, err = raft.Open(raft.Options{Server: s.name, Journal: j, Transport: s, Join: func(string) raft.StateMachine { return m }})
+	if err != nil || len(s.host.Saved()) == 0 {
+		return err
+	}
+	_, err = s.host.Restart(group, m)
+	return err
+}
+
+// stop is kill -9, or a loss of power.
+func (s *server) stop(power bool) {
+	w := s.world
+	w.stopped++
+	if power {
+		s.disk = s.disk.Crash(w.rng)
+	} else {
+		s.disk = s.disk.Kill()
+	}
+	s.host, s.batch = nil, nil
+	for i := range w.servers {
+		w.links[s.n][i], w.links[i][s.n] = nil, nil
+	}
+}
+
+// step does the next thing on some server.
+func (w *world) step() error {
+	s := w.servers[w.rng.IntN(copies)]
+	if s.host == nil {
+		if w.calm || w.rng.IntN(100) == 0 {
+			return s.start()
+		}
+		return nil
+	}
+	if s.machine.failed {
+		s.stop(false)
+		return nil
+	}
+	g := s.host.Group(group)
+	var err error
+	switch k := w.rng.IntN(1000); {
+	case k < 40:
+		s.host.Tick()
+	case k < 700:
+		from := w.rng.IntN(copies)
+		if q := w.links[from][s.n]; len(q) > 0 {
+			w.links[from][s.n] = q[1:]
+			err = s.host.Receive(w.servers[from].name, q[0])
+		}
+	case k < 850:
+		if b := s.batch; b != nil {
+			s.batch = nil
+			s.host.Written(b, b.Write())
+		}
+	case k < 900:
+		if g != nil && g.Leads() && (!w.calm || s.machine.staged) {
+			err = s.turn(g)
+		}
+	case k < 920: // the log forgets what is in the store
+		if g != nil && len(s.machine.ahead) == 0 {
+			if err = s.machine.store.Sync(); err == nil {
+				err = g.Synced(s.machine.store.State().Applied)
+			}
+		}
+	case k < 925:
+		_, merr := s.machine.store.Maintain(0)
+		s.machine.problem(merr)
+	case k < 930 && !w.calm:
+		w.trouble(s)
+		return nil
+	}
+	switch {
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrTooManyUncommitted), errors.Is(err, raft.ErrTransferring):
+		err = nil
+	case errors.Is(err, store.ErrUncommitted), // the model has gone on
+		s == w.damaged && errors.Is(err, store.ErrFailed): // opened anew, it ends before the damage
+		s.stop(false)
+		return nil
+	}
+	if err == nil {
+		err = s.host.Err()
+	}
+	if b := s.host.Work(); b != nil {
+		s.batch = b
+	}
+	return err
+}
+
+func (w *world) trouble(s *server) {
+	switch k := w.rng.IntN(30); {
+	case k == 0:
+		s.stop(false)
+	case k == 1:
+		s.stop(true)
+	case k < 6:
+		to := w.rng.IntN(copies)
+		w.cut[s.n][to] = !w.cut[s.n][to]
+		w.cut[to][s.n] = w.cut[s.n][to]
+	case k < 9:
+		w.cut = [copies][copies]bool{}
+	case k == 9:
+		if g := s.host.Group(group); g != nil {
+			_ = g.TransferLeadership("") // where nobody can take over it goes on
+		}
+	case k < 20 && s == w.damaged:
+		g := s.host.Group(group)
+		if g != nil && !slices.ContainsFunc(g.Members(), func(m raft.Member) bool { return m.Role&raft.Voter == 0 }) {
+			s.flip() // others have all that was agreed on
+		}
+	}
+}
+
+// String shows where everybody is.
+func (w *world) String() (text string) {
+	for _, s := range w.servers {
+		text += fmt.Sprintf("; %s: applied %d of %d, %d ahead", s.name, s.machine.store.State().Applied, w.top(), len(s.machine.ahead))
+		if s.host != nil && s.host.Group(group) != nil {
+			text += fmt.Sprintf(", leader %q, members %v", s.host.Group(group).Leader(), s.host.Group(group).Members())
+		}
+	}
+	return text
+}
+
+// settled reports whether all copies have everything.
+func (w *world) settled() bool {
+	for _, s := range w.servers {
+		if s.host == nil || s.host.Group(group) == nil || len(s.host.Group(group).Members()) != copies ||
+			s.machine.store.State().Applied < w.top() || len(s.machine.ahead) > 0 || s.machine.staged {
+			return false
+		}
+	}
+	return true
+}
+
+// simulate runs one history: trouble begins when there are three copies.
+func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
+	w := &world{rng: rand.New(rand.NewPCG(seed, 4)), calm: true}
+	names := []string{}
+	for i := range w.servers {
+		w.servers[i] = &server{world: w, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
+		names = append(names, w.servers[i].name)
+	}
+	if damaged {
+		w.damaged, w.all = w.servers[seed%copies], seed%2 == 0
+	}
+	for _, s := range w.servers {
+		if err := s.start(); err != nil {
+			return w, err
+		}
+	}
+	if _, err := w.servers[0].host.Bootstrap(group, w.servers[0].machine); err != nil {
+		return w, err
+	}
+	for n := 0; n < steps || !w.settled() || !w.whole(); n++ {
+		switch {
+		case n == steps:
+			w.calm, w.busy, w.cut = true, false, [copies][copies]bool{}
+		case n > steps+500_000:
+			return w, fmt.Errorf("it does not settle: %v%s", w.failure, w)
+		case w.calm && n < steps && w.settled():
+			w.calm, w.busy = false, busy
+		}
+		if n%50 == 0 {
+			for _, s := range w.servers {
+				if s.host != nil && s.host.Group(group) != nil {
+					s.host.Group(group).Want(names)
+				}
+			}
+		}
+		if err := errors.Join(w.step(), w.err); err != nil {
+			return w, fmt.Errorf("step %d: %w", n, err)
+		}
+	}
+	for _, s := range w.servers {
+		s.machine.store.HealFrom(nil) // what is on its own disk
+		if err := w.modelAt(w.top()).Check(s.machine.store); err != nil {
+			return w, fmt.Errorf("%s in the end: %w", s.name, err)
+		}
+	}
+	return w, nil
+}
+
+// Streams stay the same on three servers that are killed, lose their power and cannot hear
+// each other, whether they get the others' changes or, after a long time, their state.
+// [JC-44] [JC-80] [JC-97]
+func TestCopiesStayTheSame(t *testing.T) {
+	from, to := testutil.Seeds(10)
+	var total world
+	turns := 0
+	for seed := from; seed < to; seed++ {
+		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
+		w, err := simulate(seed, 30_000, seed%2 == 0, false)
+		if err != nil {
+			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+		}
+		turns += len(w.agreed)
+		total.installed, total.fromCopies = total.installed+w.installed, total.fromCopies+w.fromCopies
+		total.takenBack, total.stopped = total.takenBack+w.takenBack, total.stopped+w.stopped
+	}
+	t.Logf("seeds %d to %d: %d turns agreed on, %d taken back; %d states installed, %d of them from copies; %d stops",
+		from, to-1, turns, total.takenBack, total.installed, total.fromCopies, total.stopped)
+	if to-from >= 10 && total.fromCopies == 0 {
+		t.Error("nobody has got the state while the leader was busy")
+	}
+}
+
+// One of three disks damages files of the stream all the while. Whoever reads that copy gets everything,
+// it counts like the others, also when it leads, and in the end it is whole on its own disk. [JC-114]
+func TestDamagedCopyHeals(t *testing.T) {
+	from, to := testutil.Seeds(5)
+	seeds := []uint64{}
+	for seed := from; seed < to; seed++ {
+		seeds = append(seeds, seed)
+	}
+	if from == 0 && to == 5 { // copies have taken damaged messages for removed here, or counted them wrong
+		seeds = append(seeds, 30, 96, 146, 291, 308, 5536)
+	}
+	flipped, fetched := 0, 0
+	for _, seed := range seeds {
+		cryptotest.SetGlobalRandom(t, seed)
+		w, err := simulate(seed, 20_000, false, true)
+		if err != nil {
+			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+		}
+		flipped, fetched = flipped+w.flipped, fetched+w.fetched
+	}
+	t.Logf("seeds %d to %d: %d files damaged, %d answers of other copies", from, to-1, flipped, fetched)
+	if to-from >= 5 && fetched == 0 {
+		t.Error("nobody has asked another copy")
+	}
+}

@@ -1,0 +1,94 @@
+package catchup
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+var (
+	errResponse    = errors.New("malformed state of a stream")
+	errUncommitted = errors.New("this copy has messages that the other one does not know")
+)
+
+// Receiver brings a copy up to date with the answers of a [Source]. Its zero value is ready.
+// The store's writer uses it.
+type Receiver struct {
+	request  snapshotRequest
+	response []byte // the pieces so far
+	next     uint64 // the stream's next sequence once the copy is complete
+}
+
+// InstallSnapshot takes a part of another copy's state as of an index. It returns what to ask for next, or
+// nil once the copy has reached that index. seen is called with each message received. It does the
+// work of quorum.Machine's Install.
+func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, seen func(m *store.Record)) (ask []byte, err error) {
+	if first {
+		*t = Receiver{}
+	}
+	if len(part) < 2 || phase(part[0]) != t.request.phase || part[1] > 1 {
+		return nil, errResponse
+	}
+	t.response = append(t.response, part[2:]...)
+	if len(t.response) > maxResponseBytes {
+		return nil, errResponse
+	}
+	if part[1] == 1 {
+		t.request.offset = uint64(len(t.response))
+		return t.request.encode(), nil
+	}
+	v := store.Varints{Rest: t.response}
+	next := v.Uint()
+	if v.Bad {
+		return nil, errResponse
+	}
+	t.response = nil
+	done, err := t.applyResponse(into, index, next, v.Rest, seen)
+	if err != nil || done {
+		return nil, err
+	}
+	return t.request.encode(), nil
+}
+
+// ExpectsMessages reports whether the next part has messages.
+func (t *Receiver) ExpectsMessages() bool { return t.request.phase == messages }
+
+// maxResponseBytes is more than the largest message takes, or the state of 100,000 consumers.
+const maxResponseBytes = 2 * store.MaxRecordBytes
+
+// applyResponse applies an answer to the store, and sets the next question.
+func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []byte, seen func(m *store.Record)) (done bool, err error) {
+	switch t.request.phase {
+	case begin:
+		t.next = next
+		have := into.State().LastSeq + 1
+		if have > next {
+			return false, fmt.Errorf("%w: it has %d, the other one %d", errUncommitted, have-1, next-1)
+		}
+		t.request = snapshotRequest{phase: gone, from: 1, below: have}
+		return false, nil
+	case gone:
+		if err := into.RemoveGone(data); err != nil {
+			return false, err
+		}
+		if t.request = (snapshotRequest{phase: gone, from: next, below: t.request.below}); next >= t.request.below {
+			t.request = snapshotRequest{phase: messages, from: t.request.below}
+		}
+	case messages:
+		if next <= t.request.from && next < t.next {
+			return false, errResponse
+		}
+		if err := into.Apply(0, data, seen); err != nil {
+			return false, err
+		}
+		t.request = snapshotRequest{phase: messages, from: next}
+	case end:
+		return true, into.Apply(index, data, seen)
+	}
+	if t.request.phase == messages && t.request.from >= t.next {
+		t.request = snapshotRequest{phase: end}
+	}
+	return false, nil
+}

@@ -1,0 +1,103 @@
+package catchup
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// A copy lacks a megabyte. The one that has it reads and sends about 128 KB for each question, so it is never kept from
+// its own work for long.
+func TestStateComesInSmallParts(t *testing.T) {
+	const messages, messageBytes = 1024, 1024
+	from, into := openStore(t), openStore(t)
+	appendMessages(t, from, messages, messageBytes)
+	if err := from.Commit(1); err != nil {
+		t.Fatal(err)
+	}
+	var source Sender
+	var target Receiver
+	var ask []byte
+	for first := true; first || ask != nil; first = false {
+		part, err := source.Snapshot(from, 1, ask)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(part) > 128<<10+2*messageBytes {
+			t.Fatalf("a part has %d bytes", len(part))
+		}
+		if ask, err = target.InstallSnapshot(into, 1, part, first, func(*store.Record) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := into.State().Messages; got != messages {
+		t.Errorf("the copy has %d messages of %d", got, messages)
+	}
+}
+
+// A busy leader gives messages while its own work is not agreed on, so publishers need not wait for each
+// part. It does not give a gap then: the removal may be taken back, and the copy would lack the message.
+func TestMessagesComeWhileTheLeaderIsAhead(t *testing.T) {
+	from := openStore(t)
+	appendMessages(t, from, 3, 10)
+	if err := from.Commit(1); err != nil {
+		t.Fatal(err)
+	}
+	var source Sender
+	if _, err := source.Snapshot(from, 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	askFrom := func(seq uint64) error {
+		_, err := source.Snapshot(from, 1, (&snapshotRequest{phase: messages, from: seq}).encode())
+		return err
+	}
+	propose := func(index uint64) {
+		if _, err := from.Changes(index); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	appendMessages(t, from, 1, 10)
+	propose(2)
+	if err := askFrom(1); err != nil {
+		t.Errorf("beside a new message: %v", err)
+	}
+	for i, seq := range []uint64{3, 4} { // a gap before the new message, then one at the end
+		if _, err := from.Remove(seq, false); err != nil {
+			t.Fatal(err)
+		}
+		propose(uint64(3 + i))
+		if err := askFrom(2); !errors.Is(err, store.ErrUncommitted) {
+			t.Errorf("beside the removal of message %d: %v, want %v", seq, err, store.ErrUncommitted)
+		}
+	}
+	if err := errors.Join(from.Release(4), askFrom(2)); err != nil {
+		t.Errorf("when all is agreed on: %v", err)
+	}
+}
+
+// openStore opens an empty copy, which is closed at the end of the test.
+func openStore(t *testing.T) *file.Store {
+	t.Helper()
+	s, err := file.Open(file.Options{FS: vfs.NewMem(), Dir: "stream", Identity: 7, Sync: file.SyncInterval, Replicated: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+// appendMessages stages n messages of a size.
+func appendMessages(t *testing.T, s *file.Store, n, size int) {
+	t.Helper()
+	records := make([]store.Record, n)
+	for i := range records {
+		records[i] = store.Record{Subject: []byte("s"), Time: 1, Payload: make([]byte, size)}
+	}
+	if _, err := s.Append(records, false); err != nil {
+		t.Fatal(err)
+	}
+}

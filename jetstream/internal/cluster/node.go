@@ -1,0 +1,531 @@
+package cluster
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// Options are what a site needs. All but Cipher and its keys are required.
+type Options struct {
+	// Server is the name of this server, System the name of the system account.
+	Server, System string
+	// Size is how many servers with streams the system should have. If it is 0, Count is asked instead,
+	// repeatedly until there is a list, since its answer may improve.
+	Size  int
+	Count func() int
+	// Store gives the site's folder and the keys; the site sets the other fields.
+	Store file.Options
+	// Unsynced is set if streams with copies may acknowledge what is not synced yet.
+	Unsynced bool
+	// Place returns what others need for placing streams here.
+	Place func() Place
+	// Send sends a message to another server's Receive, and Tell to the NotePeer of all others,
+	// without waiting. Send borrows the message for the call.
+	Send func(server string, message []byte)
+	Tell func(message []byte)
+	// Committed is called for each stream that was added, changed or deleted. It runs on the groups'
+	// goroutine and must not block.
+	Committed func(k meta.Key, rec *meta.Record)
+	// Left is called on the same goroutine when this server leaves its list: what Agreed has reported
+	// no longer holds. It may be nil.
+	Left func()
+	// Led is called on the same goroutine when this server begins to lead the list. It may be nil.
+	Led func(*State)
+	// Join returns a new machine for a group, other than the list's, that has added this server, or nil
+	// if the group must not be here. Join may be nil if there are no such groups.
+	Join func(group string) raft.StateMachine
+	// SetBack is called when this server's disk turns out to be an old copy: the site has to be closed
+	// and reopened, as a new member. SetBack must not wait for that.
+	SetBack func()
+	Log     Logger
+}
+
+// Logger logs what an operator has to know.
+type Logger interface {
+	Noticef(format string, v ...any)
+	Warnf(format string, v ...any)
+	Errorf(format string, v ...any)
+}
+
+// Node is this server's part in a system whose servers keep one list of streams. Its methods
+// may be called by any goroutine.
+type Node struct {
+	opt             Options
+	journal         *journal.Journal
+	driver          *driver
+	startedWithMeta bool // with a list that is in use; immutable after Open
+	state           atomic.Pointer[State]
+
+	// Owned by the groups' goroutine.
+	self    Peer
+	others  peers
+	meta    *metaMachine // nil without a list
+	group   *raft.Group
+	ticks   int
+	quiet   int             // seconds without a leader of the list
+	synced  int             // seconds since the list was put on disk
+	differs map[string]bool // servers that expect another size
+	waiting []change
+	stale   bool // state must be rebuilt
+	closing bool // the store of a list that this server has left is still open
+
+	memberships Memberships // as committed
+}
+
+// State is a snapshot of what a server knows of the list.
+type State struct {
+	// Leader is the server that changes the list, "" if none is known.
+	Leader string
+	// Leads is set if this server is the leader.
+	Leads bool
+	// Usable is set when a majority of all servers has the list.
+	Usable bool
+	// CaughtUp is set once this server has had all that is agreed on of the list.
+	CaughtUp bool
+	// Members are the servers that keep the list, sorted. Present are the servers with streams that are
+	// present, sorted, followed by this one.
+	Members []string
+	Present []Peer
+	// Memberships has the servers that are or were members. Removed is set if this server was removed.
+	Memberships Memberships
+	Removed     bool
+	// Misnamed is set if this server has the name of a member that joined while it was away.
+	Misnamed error
+}
+
+// change is a change of the list that a caller waits for.
+type change struct {
+	do     func(sm *meta.StateMachine) error
+	index  uint64 // 0 while it was not proposed
+	result chan error
+}
+
+// ErrNoLeader means that nobody can change the list now, or that this server cannot.
+var ErrNoLeader = errors.New("this server does not lead the list of streams")
+
+// syncSeconds is how often the list is synced to disk, so that its log can be cut.
+const syncSeconds = 30
+
+// changeTimeout is how many seconds a list may be without a leader before the server considers
+// abandoning it.
+const changeTimeout = 10
+
+// Open opens this server's part of the site, or makes one that has no list yet.
+func Open(opt Options) (*Node, error) {
+	node := &Node{
+		opt: opt, others: make(peers), differs: make(map[string]bool),
+		self: Peer{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Level: level},
+	}
+	node.countServers()
+	node.state.Store(&State{})
+	if err := node.openJournal(); err != nil {
+		return nil, fmt.Errorf("open the list of streams: %w", err)
+	}
+	for _, name := range node.driver.host.Saved() {
+		if !isMetaGroup(name) {
+			continue
+		}
+		if err := node.restartMeta(name); err != nil {
+			return nil, fmt.Errorf("open the list of streams: %w", errors.Join(err, node.journal.Close()))
+		}
+	}
+	if err := node.checkOwnName(node.isAssigned(opt.Server)); err != nil {
+		return nil, errors.Join(err, node.meta.Close(), node.journal.Close())
+	}
+	alone := node.meta == nil && node.self.Size == 1
+	node.driver.start()
+	if alone { // there is nobody to wait for
+		return node, node.driver.call(node.attendAll)
+	}
+	return node, nil
+}
+
+// restartMeta reopens a list that this server has kept. A damaged list is set aside, together with
+// the journal: the other servers have both, and add this server again.
+func (node *Node) restartMeta(name string) error {
+	sm, err := node.openMeta(name)
+	if errors.Is(err, store.ErrLost) {
+		node.opt.Log.Errorf("JetStream cluster: %v", err)
+		to, err := journal.Quarantine(node.opt.Store.FS, path.Join(node.opt.Store.Dir, name))
+		if err != nil {
+			return err
+		}
+		node.opt.Log.Errorf("JetStream cluster: the damaged list of streams is kept as %s, the other servers have it too", to)
+		return errors.Join(node.journal.Close(), node.markSetBack(), node.openJournal())
+	}
+	if err == nil {
+		node.group, err = node.driver.host.Restart(name, sm)
+	}
+	if err != nil {
+		return err
+	}
+	node.meta, node.self.List, node.self.Usable = sm, name, node.wasUsable(name)
+	node.startedWithMeta = node.self.Usable
+	return nil
+}
+
+// countServers updates how many servers to expect, unless that is configured.
+func (node *Node) countServers() {
+	if node.opt.Size > 0 || node.opt.Count == nil {
+		return
+	}
+	node.self.Counted, node.self.Size = true, max(node.opt.Count(), 1)
+	for _, o := range node.others.present(time.Now()) {
+		if o.Counted {
+			node.self.Size = max(node.self.Size, o.Size) // a server that expects more knows of some that the others do not
+		}
+	}
+}
+
+// usableName is the file that has the name of the list which is in use.
+const usableName = "usable"
+
+// wasUsable reports whether a list has been in use. If so it still is, however few servers are present.
+func (node *Node) wasUsable(list string) bool {
+	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableName)
+	return err == nil && string(m.Data) == list
+}
+
+// HasMeta reports whether the site in a folder has had a list that was in use.
+func HasMeta(fs vfs.FS, dir string) bool {
+	_, err := metafile.Read(fs, dir, usableName)
+	return err == nil
+}
+
+// StartedWithMeta reports whether the site was opened with a list that is in use. If not, it is not
+// known yet which streams there are.
+func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
+
+// noteUsable remembers that the list is in use.
+func (node *Node) noteUsable() {
+	name, o := node.self.List, node.opt.Store
+	node.driver.workers.Go("note list", func() {
+		if err := metafile.Write(o.FS, o.Dir, usableName, []byte(name)); err != nil {
+			node.opt.Log.Warnf("JetStream cluster: %v", err)
+		}
+	})
+}
+
+// setBackName is the file in the journal's folder which says that the journal is an old copy.
+const setBackName = "set-back"
+
+// markSetBack marks the journal to be set aside when it is next opened.
+func (node *Node) markSetBack() error {
+	o := node.opt.Store
+	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), setBackName, []byte(raft.ErrSetBack.Error()))
+}
+
+// noteSetBack marks the journal as an old copy, and asks for the site to be reopened without it.
+func (node *Node) noteSetBack() {
+	if err := node.markSetBack(); err != nil {
+		node.opt.Log.Errorf("JetStream cluster: %v", err)
+		return
+	}
+	node.opt.SetBack()
+}
+
+// openJournal opens the groups' journal. One that is damaged, or an old copy, is set aside: this
+// server comes back as another member.
+func (node *Node) openJournal() error {
+	o := node.opt.Store
+	o.Dir = path.Join(node.opt.Store.Dir, "journal")
+	for aside := false; ; aside = true {
+		var j *journal.Journal
+		_, err := metafile.Read(o.FS, o.Dir, setBackName)
+		if err == nil {
+			err = raft.ErrSetBack
+		} else if !vfs.Short(err) { // then it is not known whether the mark is there
+			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
+		}
+		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrSetBack)) && !aside {
+			node.opt.Log.Errorf("JetStream cluster: %v", err)
+			to, aerr := journal.Quarantine(o.FS, o.Dir)
+			if aerr != nil {
+				return aerr
+			}
+			node.opt.Log.Errorf("JetStream cluster: the journal is kept as %s, the other servers have what was in it", to)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		node.journal = j
+		node.driver, err = newDriver(driverOptions{
+			server: node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced, allCurrent: func() bool { return node.State().allCurrent() },
+			join: node.joinGroup, send: node.opt.Send, tick: node.tick, after: node.publishState, logf: node.opt.Log.Warnf,
+		})
+		if err != nil {
+			return errors.Join(err, j.Close())
+		}
+		if node.driver.host.MayHaveForgotten() {
+			node.opt.Log.Warnf("JetStream cluster: this server lost power, and may lack what was acknowledged last, because sync_interval is set: its copies have no vote until the other servers have brought them up to date")
+		}
+		return nil
+	}
+}
+
+func (node *Node) openMeta(group string) (*metaMachine, error) {
+	o := node.opt.Store
+	o.Dir = path.Join(o.Dir, group)
+	node.memberships = nil
+	sm, err := meta.Open(meta.Options{Store: o, Committed: node.noteCommitted})
+	if err != nil {
+		return nil, err
+	}
+	return &metaMachine{StateMachine: sm, node: node, committed: sm.Applied()}, nil
+}
+
+// Close ends this server's part. If it leads the list, another server takes that over first.
+func (node *Node) Close() error {
+	_ = node.driver.call(func() {
+		node.self.Leaving = true
+		node.announceSelf()
+		if node.group != nil && node.group.Leads() {
+			_ = node.group.TransferLeadership("") // if there is anybody
+		}
+	})
+	deadline := time.After(time.Second)
+	for node.State().Leads && len(node.State().Members) > 1 {
+		select {
+		case <-time.After(raft.TickInterval / 10):
+			_ = node.driver.call(func() {})
+			continue
+		case <-deadline:
+		}
+		break
+	}
+	node.driver.close()
+	for _, name := range node.driver.host.Saved() { // otherwise a leader would wait for the others forever
+		if !isMetaGroup(name) {
+			node.driver.host.Close(name)
+		}
+	}
+	var err error
+	if node.meta != nil {
+		err = node.meta.Close()
+	}
+	return errors.Join(err, node.driver.host.End(), node.journal.Close())
+}
+
+// Receive queues a message from another server, and keeps the slice. If later is set, the caller
+// calls Work soon, which saves waking another goroutine.
+func (node *Node) Receive(message []byte, later bool) error {
+	return node.driver.receive(message, later)
+}
+
+// Work implements core.Worker: it processes what was received.
+func (node *Node) Work() { node.driver.Work() }
+
+// NotePeer handles another server's announcement.
+func (node *Node) NotePeer(message []byte) error {
+	peer := new(Peer)
+	if err := json.Unmarshal(message, peer); err != nil {
+		return fmt.Errorf("JetStream cluster: %w", err)
+	}
+	if peer.Server != "" && peer.Server != node.opt.Server && !node.driver.isOverrun() {
+		node.driver.events.Push(func() {
+			if node.others.notePeer(peer, time.Now()) {
+				node.announceSelf() // it has just started or returned, and should not wait a second for this
+			}
+			node.stale = true
+		})
+	}
+	return nil
+}
+
+// NoteGone records that the connections to another server are closed. The groups that it led elect
+// a new leader at once. If it is still running, it is heard again within a second.
+func (node *Node) NoteGone(server string) {
+	node.driver.events.Push(func() {
+		delete(node.others, server)
+		node.stale = true
+		node.driver.host.NoteGone(server)
+	})
+}
+
+// Call runs f on the groups' goroutine and waits for it. f must not block.
+func (node *Node) Call(f func()) error { return node.driver.call(f) }
+
+// Enqueue runs f on the groups' goroutine, without waiting for it.
+func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
+
+// Notify wakes a machine with its own goroutine at the end of the groups' turn. Only the groups'
+// goroutine may call it.
+func (node *Node) Notify(l raft.Listener) { node.driver.notify(l) }
+
+// Host returns the groups of this server. Only the groups' goroutine may use them.
+func (node *Node) Host() *raft.Host { return node.driver.host }
+
+// State returns what is known of the list now.
+func (node *Node) State() *State { return node.state.Load() }
+
+// Change calls f to change the list, which this server must lead, and returns when the change is
+// agreed on. f must change nothing if it returns an error, and must not block.
+func (node *Node) Change(f func(sm *meta.StateMachine) error) error {
+	c := change{do: f, result: make(chan error, 1)}
+	if err := node.driver.call(func() { node.waiting = append(node.waiting, c); node.proposeWaiting() }); err != nil {
+		return err
+	}
+	select {
+	case err := <-c.result:
+		return err
+	case <-node.driver.stop:
+		return errStopped
+	}
+}
+
+// TransferLeadership transfers the leadership of the list to another server.
+func (node *Node) TransferLeadership(server string) error {
+	err := ErrNoLeader
+	ended := node.driver.call(func() {
+		if node.group != nil {
+			err = node.group.TransferLeadership(server)
+		}
+	})
+	return cmp.Or(ended, err)
+}
+
+// proposeWaiting proposes the waiting changes that have not been proposed yet.
+func (node *Node) proposeWaiting() {
+	for i := 0; i < len(node.waiting); i++ {
+		c := &node.waiting[i]
+		if c.index != 0 {
+			continue
+		}
+		err := ErrNoLeader
+		if node.group != nil && node.self.Usable && node.group.Leads() {
+			err = node.proposeOne(c)
+		}
+		if errors.Is(err, raft.ErrTooManyUncommitted) {
+			return // until others are agreed on
+		}
+		if err != nil || c.index == 0 {
+			c.result <- err
+			node.waiting = slices.Delete(node.waiting, i, i+1)
+			i--
+		}
+	}
+}
+
+// proposeOne proposes a change and sets its index, which stays 0 if nothing changed.
+func (node *Node) proposeOne(c *change) error {
+	var failed error
+	err := node.group.Propose(func(index uint64) (entry []byte) {
+		if failed = c.do(node.meta.StateMachine); failed != nil {
+			return nil
+		}
+		if entry, failed = node.meta.Changes(index); entry != nil {
+			c.index = index
+		}
+		return entry
+	})
+	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrTransferring) {
+		err = ErrNoLeader
+	}
+	return errors.Join(err, failed)
+}
+
+// finishChanges sends err to the callers that wait for changes up to an index.
+func (node *Node) finishChanges(index uint64, err error) {
+	node.waiting = slices.DeleteFunc(node.waiting, func(c change) bool {
+		if c.index == 0 || c.index > index {
+			return false
+		}
+		c.result <- err
+		return true
+	})
+	if len(node.waiting) > 0 {
+		node.driver.events.Push(node.proposeWaiting) // the group must not be called now
+	}
+}
+
+// joinGroup returns the machine for a group that has added this server, nil to refuse.
+func (node *Node) joinGroup(group string) raft.StateMachine {
+	if !isMetaGroup(group) && node.opt.Join != nil {
+		return node.opt.Join(group)
+	}
+	if !isMetaGroup(group) || node.meta != nil || node.closing || !mayJoin(&node.self, node.others.present(time.Now()), group) {
+		return nil
+	}
+	sm, err := node.openMeta(group)
+	if err != nil {
+		node.opt.Log.Errorf("JetStream cluster: %v", err)
+		return nil
+	}
+	node.meta, node.self.List, node.self.Founder, node.quiet = sm, group, "", 0
+	return sm
+}
+
+// announceSelf sends this server's Member to the others.
+func (node *Node) announceSelf() {
+	node.self.Place, node.self.Leaderless = node.opt.Place(), node.group == nil || node.group.Leader() == ""
+	text, err := json.Marshal(&node.self)
+	if err != nil {
+		node.opt.Log.Errorf("JetStream cluster: %v", err)
+		return
+	}
+	node.opt.Tell(text)
+}
+
+// publishState rebuilds the State that other goroutines read, if something has changed.
+func (node *Node) publishState() {
+	if node.meta != nil && node.group == nil {
+		node.group, node.stale = node.driver.host.Group(node.self.List), true
+	}
+	old := node.State()
+	caughtUp := node.group != nil && (old.CaughtUp || node.group.Current())
+	if !node.stale && caughtUp == old.CaughtUp && (node.group == nil || node.group.Leader() == old.Leader && (node.group.Leads() && old.Usable) == old.Leads) {
+		return
+	}
+	node.stale = false
+	next := &State{CaughtUp: caughtUp, Memberships: node.memberships, Removed: node.isRemoved() && (caughtUp || old.Removed)}
+	if next.Misnamed = node.checkOwnName(false); next.Misnamed != nil && old.Misnamed == nil {
+		node.opt.Log.Errorf("JetStream cluster: %v", next.Misnamed)
+	}
+	if node.group != nil {
+		list, others := node.listMembers(), node.listAdmitted()
+		// Add all present servers first: a list with two of three could not survive losing one.
+		if !node.self.Usable && (isUsable(node.self.Size, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > fastTicks || isWhole(list, others)) {
+			node.self.Usable = true
+			node.noteUsable()
+		}
+		next.Usable = node.self.Usable
+		next.Leads, next.Leader = next.Usable && node.group.Leads(), node.group.Leader()
+		for _, m := range list {
+			next.Members = append(next.Members, m.Server)
+		}
+		slices.Sort(next.Members)
+	}
+	for _, o := range node.others.present(time.Now()) {
+		next.Present = append(next.Present, node.memberships.excludeRemoved(*o))
+	}
+	next.Present = append(next.Present, node.memberships.excludeRemoved(node.self))
+	if old.Leader != next.Leader && next.Leader != "" {
+		node.opt.Log.Noticef("JetStream cluster: server %q leads the list of streams", next.Leader)
+	}
+	if next.Removed && !old.Removed {
+		node.opt.Log.Warnf("JetStream cluster: %s", RemovedText(node.opt.Server))
+	}
+	if next.Leads != old.Leads || next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members)) {
+		node.driver.events.Push(node.manageMembers)
+	}
+	node.state.Store(next)
+	if next.Leads && !old.Leads && node.opt.Led != nil {
+		node.opt.Led(next)
+	}
+}

@@ -1,0 +1,430 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// network joins sites. Servers in different parts do not hear each other.
+type network struct {
+	t     *testing.T
+	size  int
+	sites map[string]*Node
+	disks map[string]*vfs.Mem
+	logs  map[string]*testutil.Log
+	lists map[string]map[meta.Key]string // what each server has heard to be agreed on
+
+	frames  atomic.Int64 // that were sent
+	setBack chan string  // servers that have found out that their disk is an old copy
+
+	mu    sync.Mutex // guards the fields below
+	wired map[string]*Node
+	part  map[string]int
+}
+
+// move puts servers into a part.
+func (n *network) move(part int, names ...string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, name := range names {
+		n.part[name] = part
+	}
+}
+
+// wire connects a server, or nobody in its place.
+func (n *network) wire(name string, node *Node) {
+	n.sites[name] = node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.wired[name] = node
+}
+
+// reach calls f for the servers that another one reaches.
+func (n *network) reach(from string, f func(to string, node *Node)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for to, node := range n.wired {
+		if to != from && node != nil && n.wired[from] != nil && n.part[from] == n.part[to] {
+			f(to, node)
+		}
+	}
+}
+
+func newNetwork(t *testing.T, size int) *network {
+	return &network{
+		t: t, size: size, sites: map[string]*Node{}, disks: map[string]*vfs.Mem{}, logs: map[string]*testutil.Log{},
+		lists: map[string]map[meta.Key]string{}, wired: map[string]*Node{}, part: map[string]int{},
+		setBack: make(chan string, size),
+	}
+}
+
+// start starts a server, on the disk that it has if it was there before.
+func (n *network) start(names ...string) {
+	n.t.Helper()
+	for _, name := range names {
+		if n.disks[name] == nil {
+			n.disks[name], n.logs[name] = vfs.NewMem(), new(testutil.Log)
+		}
+		heard := make(map[meta.Key]string)
+		n.lists[name] = heard
+		node, err := Open(Options{
+			Server: name, Size: n.size, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
+			Place: func() Place { return Place{Cluster: "C"} },
+			Send: func(server string, m []byte) {
+				n.frames.Add(1)
+				n.reach(name, func(to string, node *Node) {
+					if to != server {
+						return
+					}
+					if err := node.Receive(slices.Clone(m), false); err != nil {
+						n.t.Error(err)
+					}
+				})
+			},
+			Tell: func(m []byte) {
+				n.reach(name, func(_ string, node *Node) {
+					if err := node.NotePeer(m); err != nil {
+						n.t.Error(err)
+					}
+				})
+			},
+			Committed: func(k meta.Key, rec *meta.Record) { heard[k] = rec.ID },
+			SetBack:   func() { n.setBack <- name },
+		})
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		n.wire(name, node)
+	}
+}
+
+// stop ends a server in good order.
+func (n *network) stop(names ...string) {
+	n.t.Helper()
+	for _, name := range names {
+		node := n.sites[name]
+		if err := node.Close(); err != nil {
+			n.t.Errorf("close %s: %v", name, err)
+		}
+		n.wire(name, nil)
+	}
+}
+
+// kill ends a server as kill -9 does: what it was about to write is lost.
+func (n *network) kill(name string) {
+	node := n.sites[name]
+	n.wire(name, nil) // nothing gets to it or away from it
+	n.disks[name] = n.disks[name].Kill()
+	if err := node.Close(); err != nil {
+		n.t.Errorf("close %s: %v", name, err)
+	}
+}
+
+// listed returns the streams that a server has in its list.
+func (n *network) listed(name string) (streams []string) {
+	n.t.Helper()
+	err := n.sites[name].driver.call(func() {
+		n.sites[name].meta.Each(func(k meta.Key, _ *meta.Record) { streams = append(streams, k.Stream) })
+	})
+	if err != nil {
+		n.t.Error(err)
+	}
+	slices.Sort(streams)
+	return streams
+}
+
+func (n *network) stopAll() {
+	for name, node := range n.sites {
+		if node != nil {
+			n.stop(name)
+		}
+	}
+}
+
+// wait lets time pass.
+func (n *network) wait(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+// leader returns the server that leads the list; all those that are given have to agree.
+func (n *network) leader(names ...string) string {
+	n.t.Helper()
+	leader := ""
+	for _, name := range names {
+		st := n.sites[name].State()
+		if !st.Usable || st.Leader == "" || leader != "" && st.Leader != leader || st.Leads != (st.Leader == name) {
+			n.t.Fatalf("%s knows of the list: %+v; log: %q", name, st, n.logs[name].Lines())
+		}
+		leader = st.Leader
+	}
+	return leader
+}
+
+// add adds a stream to the list.
+func (n *network) add(server, stream string) error {
+	return n.sites[server].Change(func(sm *meta.StateMachine) error {
+		return sm.Put(meta.Key{Account: "A", Stream: stream}, &meta.Record{ID: "id of " + stream})
+	})
+}
+
+// has checks what each server has heard of the list.
+func (n *network) has(names []string, streams ...string) {
+	n.t.Helper()
+	for _, name := range names {
+		var got []string
+		for k := range n.lists[name] {
+			got = append(got, k.Stream)
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, streams) {
+			n.t.Errorf("%s has the streams %q, want %q", name, got, streams)
+		}
+	}
+}
+
+// Three servers begin one after the other. Two are enough for a list, the third gets it, and
+// it outlives a change of leader and a restart of all.
+func TestListOfThreeServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.start("N1")
+		n.wait(time.Minute)
+		if st := n.sites["N1"].State(); st.Usable || st.Leader != "" {
+			t.Fatalf("one of three servers has a list: %+v", st)
+		}
+		if err := n.add("N1", "EARLY"); !errors.Is(err, ErrNoLeader) {
+			t.Fatalf("it takes streams: %v", err)
+		}
+		n.start("N2")
+		n.wait(5 * time.Second)
+		leader := n.leader("N1", "N2")
+		if err := n.add(leader, "ONE"); err != nil {
+			t.Fatal(err)
+		}
+		n.start("N3")
+		n.wait(5 * time.Second)
+		all := []string{"N1", "N2", "N3"}
+		leader = n.leader(all...)
+		n.has(all, "ONE")
+		others := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == leader })
+		if err := n.add(others[0], "TWO"); !errors.Is(err, ErrNoLeader) {
+			t.Errorf("a server that does not lead changes the list: %v", err)
+		}
+		n.stop(leader)
+		n.wait(100 * time.Millisecond)
+		if err := n.add(n.leader(others...), "TWO"); err != nil {
+			t.Fatal(err)
+		}
+		n.stopAll()
+		n.start(all...)
+		n.wait(5 * time.Second)
+		if err := n.add(n.leader(all...), "THREE"); err != nil {
+			t.Fatal(err)
+		}
+		n.wait(time.Second)
+		n.stopAll()
+		for _, name := range all {
+			n.start(name)
+			if got := n.listed(name); !slices.Equal(got, []string{"ONE", "THREE", "TWO"}) {
+				t.Errorf("%s has %q after all", name, got)
+			}
+		}
+	})
+}
+
+// returnsWith starts a server of three, and checks that it gets the list of streams from the others.
+func (n *network) returnsWith(name string, streams ...string) {
+	n.t.Helper()
+	n.start(name)
+	n.wait(10 * time.Second)
+	n.leader("N1", "N2", "N3")
+	if got := n.listed(name); !slices.Equal(got, streams) {
+		n.t.Errorf("%s has %q", name, got)
+	}
+}
+
+// A server whose disk is an old copy finds out, and comes back as another member with the list that
+// the others have. [JC-97]
+func TestOldCopyOfADisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		all := []string{"N1", "N2", "N3"}
+		n.start(all...)
+		n.wait(5 * time.Second)
+		if err := n.add(n.leader(all...), "ONE"); err != nil {
+			t.Fatal(err)
+		}
+		n.stop("N3")
+		old := n.disks["N3"].Clone()
+		n.start("N3")
+		n.wait(5 * time.Second)
+		if err := n.add(n.leader(all...), "TWO"); err != nil {
+			t.Fatal(err)
+		}
+		n.wait(5 * time.Second)
+		n.stop("N3")
+		n.disks["N3"] = old
+		n.start("N3")
+		n.wait(5 * time.Second)
+		select {
+		case name := <-n.setBack:
+			if name != "N3" {
+				t.Errorf("%s is taken for an old copy", name)
+			}
+		default:
+			t.Fatal("nobody has noticed")
+		}
+		n.stop("N3")
+		n.returnsWith("N3", "ONE", "TWO")
+	})
+}
+
+// A server whose list of streams is damaged starts all the same, and gets it from the others. [JC-97]
+func TestDamagedList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		all := []string{"N1", "N2", "N3"}
+		n.start(all...)
+		n.wait(5 * time.Second)
+		for _, name := range []string{"ONE", "TWO"} {
+			if err := n.add(n.leader(all...), name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.wait(time.Minute) // it is on disk
+		n.stop("N3")
+		damaged := 0
+		for _, name := range n.disks["N3"].Files() {
+			if b := n.disks["N3"].Bytes(name); strings.HasSuffix(name, ".seg") && strings.Contains(name, "/list-") {
+				if i := bytes.Index(b, []byte("id of ONE")); i >= 0 {
+					b[i] ^= 1
+					damaged++
+				}
+			}
+		}
+		if damaged == 0 {
+			t.Fatalf("the list is in none of %q", n.disks["N3"].Files())
+		}
+		n.returnsWith("N3", "ONE", "TWO")
+	})
+}
+
+// Servers that start in two halves have no list before a majority meets, and one afterwards.
+// What the smaller half has begun is given up.
+func TestHalvesThatMeet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 5)
+		defer n.stopAll()
+		n.move(1, "N4", "N5")
+		all := []string{"N1", "N2", "N3", "N4", "N5"}
+		n.start(all...)
+		n.wait(20 * time.Second)
+		if err := n.add(n.leader("N1", "N2", "N3"), "ONE"); err != nil {
+			t.Fatal(err)
+		}
+		if st := n.sites["N4"].State(); st.Usable {
+			t.Errorf("two of five have a list: %+v", st)
+		}
+		n.move(0, "N4", "N5")
+		n.wait(10 * time.Second)
+		n.leader(all...)
+		n.has(all, "ONE")
+	})
+}
+
+// A founder that is lost before the others belong to its list keeps nobody from having one,
+// and gets theirs when it returns.
+func TestLostFounder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 3)
+		defer n.stopAll()
+		n.start("N1", "N2")
+		for n.sites["N1"].State().Members == nil {
+			n.wait(raft.TickInterval)
+		}
+		n.move(1, "N1")
+		n.start("N3")
+		n.wait(30 * time.Second)
+		if err := n.add(n.leader("N2", "N3"), "ONE"); err != nil {
+			t.Fatal(err)
+		}
+		n.move(0, "N1")
+		n.wait(30 * time.Second)
+		n.leader("N1", "N2", "N3")
+		n.has([]string{"N1", "N2", "N3"}, "ONE")
+	})
+}
+
+// Servers that expect different numbers of others say so.
+func TestDifferentSizes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 2)
+		defer n.stopAll()
+		n.start("N1")
+		n.size = 3
+		n.start("N2")
+		n.wait(5 * time.Second)
+		want := `JetStream cluster: server "N2" has cluster_size 3, this one 2: they form no cluster before that is the same`
+		if got := fmt.Sprint(n.logs["N1"].Lines()); n.sites["N1"].State().Usable || !slices.Contains(n.logs["N1"].Lines(), "ERR "+want) {
+			t.Errorf("N1 says %s", got)
+		}
+	})
+}
+
+// A founder is killed before others belong to its list, and they begin one before they hear of it again. All
+// have one list soon.
+func TestTwoFounders(t *testing.T) {
+	for late := range 30 {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, 3)
+			defer n.stopAll()
+			n.start("N1", "N2")
+			for n.sites["N1"].State().Members == nil {
+				n.wait(raft.TickInterval / 2)
+			}
+			n.kill("N1")
+			n.kill("N2")
+			n.start("N2", "N3")
+			n.wait(time.Duration(late) * raft.TickInterval / 2)
+			n.start("N1")
+			n.wait(8 * time.Second)
+			n.leader("N1", "N2", "N3")
+		})
+	}
+}
+
+// However much waits for the groups, what this server has to tell them is not lost: somebody may wait for it.
+func TestOwnEventsAreNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 1)
+		n.start("N1")
+		node, heard := n.sites["N1"], 0
+		busy := func() {
+			for range maxEvents + 10 {
+				node.Enqueue(func() { heard++ })
+			}
+		}
+		if err := errors.Join(node.Call(busy), node.Call(func() {})); err != nil || heard != maxEvents+10 {
+			t.Errorf("%d of %d were heard: %v", heard, maxEvents+10, err)
+		}
+		n.stop("N1")
+	})
+}

@@ -1,0 +1,169 @@
+package meta
+
+import (
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Assignments is what a server knows of all streams of the system, as its servers have agreed on
+// them. Its methods may be called by any goroutine.
+type Assignments struct {
+	// Warn is called for an entry that cannot be read.
+	Warn func(format string, v ...any)
+
+	mu       sync.RWMutex // guards the field below
+	accounts map[string]map[string]*Assignment
+}
+
+// Assignment is a stream in the directory. It is immutable: a change makes a new one.
+type Assignment struct {
+	*Record
+	StreamConfig *api.StreamConfig // nil for one that was deleted
+	// Replaces is the ID of the deleted stream that had the name before, if this server saw that deletion.
+	Replaces string
+}
+
+// Deletes reports whether the stream with an ID is known to be deleted: only then may its data go.
+func (a *Assignment) Deletes(id string) bool {
+	return a.StreamConfig == nil && a.ID == id || a.Replaces != "" && a.Replaces == id || slices.Contains(a.Deletions, id)
+}
+
+// Note records a change that was agreed on.
+func (as *Assignments) Note(k Key, rec *Record) {
+	a := &Assignment{Record: rec}
+	if rec.Deleted.IsZero() {
+		a.StreamConfig = new(api.StreamConfig)
+		if err := json.Unmarshal(rec.Config, a.StreamConfig); err != nil {
+			as.Warn("JetStream: the list of streams has '%s > %s' without a configuration: %v", k.Account, k.Stream, err)
+		}
+	}
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	if as.accounts == nil {
+		as.accounts = make(map[string]map[string]*Assignment)
+	}
+	if as.accounts[k.Account] == nil {
+		as.accounts[k.Account] = make(map[string]*Assignment)
+	}
+	if old := as.accounts[k.Account][k.Stream]; old != nil && old.ID == rec.ID {
+		a.Replaces = old.Replaces
+	} else if old != nil && old.StreamConfig == nil {
+		a.Replaces = old.ID
+	}
+	as.accounts[k.Account][k.Stream] = a
+}
+
+// Get returns a stream, even a deleted one, or nil if the directory does not know it.
+func (as *Assignments) Get(account, stream string) *Assignment {
+	as.mu.RLock()
+	defer as.mu.RUnlock()
+	return as.accounts[account][stream]
+}
+
+// Live returns a stream that has not been deleted, nil if there is none.
+func (as *Assignments) Live(account, stream string) *Assignment {
+	if a := as.Get(account, stream); a != nil && a.StreamConfig != nil {
+		return a
+	}
+	return nil
+}
+
+// AwaitDeleted waits until the directory knows that a stream was deleted, for about a second at most.
+func (as *Assignments) AwaitDeleted(k Key, id string) {
+	as.await(func() bool {
+		a := as.Live(k.Account, k.Stream)
+		return a == nil || a.ID != id
+	})
+}
+
+// AwaitAlone waits until the directory knows that a stream no longer has a group, for about a
+// second at most.
+func (as *Assignments) AwaitAlone(k Key) {
+	as.await(func() bool {
+		a := as.Live(k.Account, k.Stream)
+		return a == nil || a.Group == ""
+	})
+}
+
+// AwaitChanged waits until a stream's listing is no longer old, for about a second at most.
+func (as *Assignments) AwaitChanged(k Key, old *Assignment) {
+	as.await(func() bool { return as.Get(k.Account, k.Stream) != old })
+}
+
+func (as *Assignments) await(known func() bool) {
+	for range 1000 {
+		if known() {
+			return
+		}
+		<-time.After(time.Millisecond)
+	}
+}
+
+// Each calls f for the streams of an account, in no order, until it returns false.
+func (as *Assignments) Each(account string, f func(name string, a *Assignment) bool) {
+	as.mu.RLock()
+	defer as.mu.RUnlock()
+	for name, a := range as.accounts[account] {
+		if a.StreamConfig != nil && !f(name, a) {
+			return
+		}
+	}
+}
+
+// All returns all streams that have not been deleted.
+func (as *Assignments) All() map[Key]*Assignment {
+	as.mu.RLock()
+	defer as.mu.RUnlock()
+	all := make(map[Key]*Assignment)
+	for account, streams := range as.accounts {
+		for name, a := range streams {
+			if a.StreamConfig != nil {
+				all[Key{account, name}] = a
+			}
+		}
+	}
+	return all
+}
+
+// LacksReplica reports whether a server should have a copy of a replicated stream that is not open there.
+func (as *Assignments) LacksReplica(server string, isOpen func(k Key) bool) bool {
+	for k, a := range as.All() {
+		if a.Group != "" && slices.Contains(a.Members, server) && !isOpen(k) {
+			return true
+		}
+	}
+	return false
+}
+
+// Clear forgets all streams, before the server joins another list.
+func (as *Assignments) Clear() {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	as.accounts = nil
+}
+
+// Desired returns where the copies should be, and what the change is waiting for. id returns the
+// peer ID of a server.
+func (a *Assignment) Desired(id func(server string) string, typ, text string) *api.Desired {
+	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
+	if o := a.Origin; o != nil {
+		d.Origin = &api.DesiredOrigin{Replicas: len(o.Members), Placement: o.Placement}
+	}
+	for _, server := range a.Members {
+		d.Replicas = append(d.Replicas, api.Peer{Name: server, Peer: id(server)})
+	}
+	return d
+}
+
+// Overlaps reports whether another stream of an account has a subject in common with c.
+func (as *Assignments) Overlaps(account string, c *api.StreamConfig) (yes bool) {
+	as.Each(account, func(name string, a *Assignment) bool {
+		yes = name != c.Name && a.StreamConfig.Overlap(c)
+		return !yes
+	})
+	return yes
+}

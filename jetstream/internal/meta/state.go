@@ -1,0 +1,235 @@
+package meta
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// Key names a stream in a system.
+type Key struct{ Account, Stream string }
+
+// subject returns the subject of a stream in the list. Stream names have no dots; account names
+// may.
+func (k Key) subject() string { return k.Stream + "." + k.Account }
+
+func parseKey(subject []byte) (k Key, ok bool) {
+	k.Stream, k.Account, ok = strings.Cut(string(subject), ".")
+	return k, ok && k.Stream != "" && k.Account != ""
+}
+
+// Record is the list's entry for a stream. It is immutable: a change makes a new one.
+type Record struct {
+	// ID distinguishes it from earlier streams of the same name.
+	ID string `json:"id"`
+	// Config is the configuration, as the API has it.
+	Config json.RawMessage `json:"config,omitempty"`
+	// Revision is incremented with each change of the entry.
+	Revision uint64 `json:"revision,omitempty"`
+	// Members are the servers that should have a copy. The stream's group, if it has one, brings that about.
+	Members []string  `json:"members,omitempty"`
+	Created time.Time `json:"created,omitzero"`
+	// Origin is where the stream was before it was moved last, nil for one that was not.
+	Origin *Origin `json:"origin,omitempty"`
+	// Group names the group of its copies, and Identity is the identity of their stores: "" and 0 for a
+	// stream with one copy.
+	Group    string `json:"group,omitempty"`
+	Identity uint64 `json:"identity,omitempty"`
+	// BootstrapServer is the server that has the stream when the group begins: only that one may begin it.
+	BootstrapServer string `json:"holder,omitempty"`
+	// Migrated is the position of the nats-server copy from which the group began, nil for other streams.
+	Migrated *layout.Migrated `json:"former,omitempty"`
+	// Found is when it was assigned because a server had it on disk, zero if it was created in this meta group.
+	Found time.Time `json:"found,omitzero"`
+	// Deleted is when it was deleted, zero for a stream that is there.
+	Deleted time.Time `json:"deleted,omitzero"`
+	// Deletions are the IDs of the last streams that had its name and were deleted. Put sets them.
+	Deletions []string `json:"deletions,omitempty"`
+	// Dissolved are the last groups that it has had, and that have ended without losing anything.
+	Dissolved []string `json:"dissolved,omitempty"`
+	// Membership is set if the entry is no stream, but the record of a server.
+	Membership *Membership `json:"membership,omitempty"`
+}
+
+// Origin is where a stream was.
+type Origin struct {
+	Members   []string       `json:"members"`
+	Placement *api.Placement `json:"placement,omitempty"`
+}
+
+// deletedAge is how long the list remembers a stream that was deleted.
+const deletedAge = 30 * 24 * time.Hour
+
+// Options are what a list needs.
+type Options struct {
+	// Store gives the folder and the keys; the list sets the other fields.
+	Store file.Options
+	// Committed is called with each change that has been agreed on, in order. Open calls it with the
+	// latest change of each stream.
+	Committed func(k Key, rec *Record)
+}
+
+// StateMachine is one server's copy of the list. Its methods belong to the groups' goroutine. It implements
+// quorum.Machine except for End.
+type StateMachine struct {
+	store     *file.Store
+	committed func(Key, *Record)
+	sender    catchup.Sender
+	receiver  catchup.Receiver
+	streams   map[Key]*Record // with those that were deleted
+
+	leads       bool
+	staged      []change   // of a leader, not proposed yet
+	uncommitted []proposal // not agreed on yet
+	failed      error      // why it cannot go on
+}
+
+type change struct {
+	key    Key
+	stream *Record
+}
+
+type proposal struct {
+	index   uint64
+	changes []change
+}
+
+// identity is the identity of the list's store, the same for all copies.
+const identity = 1
+
+// Open opens or makes a copy of the list.
+func Open(opt Options) (*StateMachine, error) {
+	o := opt.Store
+	o.Identity, o.Limits = identity, store.Limits{} // copies remove what the leader says
+	o.Sync, o.Replicated = file.SyncInterval, true
+	st, err := file.Open(o)
+	if err != nil {
+		return nil, fmt.Errorf("open the list of streams: %w", err)
+	}
+	sm := &StateMachine{store: st, committed: opt.Committed}
+	if err := sm.loadAll(); err != nil {
+		return nil, errors.Join(err, st.Close())
+	}
+	for k, rec := range sm.streams {
+		sm.committed(k, rec)
+	}
+	return sm, nil
+}
+
+// loadAll reads the list from its store.
+func (sm *StateMachine) loadAll() error {
+	sm.streams = make(map[Key]*Record)
+	var r store.Record
+	for from := uint64(1); ; from = r.Seq + 1 {
+		seq, err := sm.store.Next(nil, from, &r)
+		if errors.Is(err, store.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read the list of streams at %d: %w", seq, err)
+		}
+		c, err := parseChange(&r)
+		if err != nil {
+			return err
+		}
+		sm.streams[c.key] = c.stream
+	}
+}
+
+func parseChange(r *store.Record) (c change, err error) {
+	k, ok := parseKey(r.Subject)
+	if !ok {
+		return c, fmt.Errorf("read the list of streams: %q at %d is not the name of a stream", r.Subject, r.Seq)
+	}
+	rec := new(Record)
+	if err := json.Unmarshal(r.Payload, rec); err != nil {
+		return c, fmt.Errorf("read the list of streams: %q at %d is no stream: %w", r.Subject, r.Seq, err)
+	}
+	return change{k, rec}, nil
+}
+
+// Get returns a stream, nil if there is none. On the leader that includes changes not yet agreed on.
+func (sm *StateMachine) Get(k Key) *Record {
+	if rec := sm.streams[k]; rec != nil && rec.Deleted.IsZero() {
+		return rec
+	}
+	return nil
+}
+
+// Deleted reports whether the stream with an id was deleted: only then may its data go.
+func (sm *StateMachine) Deleted(k Key, id string) bool {
+	rec := sm.streams[k]
+	return rec != nil && rec.ID == id && !rec.Deleted.IsZero()
+}
+
+// Each calls f for all streams, in no order.
+func (sm *StateMachine) Each(f func(k Key, rec *Record)) {
+	for k, rec := range sm.streams {
+		if rec.Deleted.IsZero() {
+			f(k, rec)
+		}
+	}
+}
+
+// ErrNotLeader means that another server changes the list.
+var ErrNotLeader = errors.New("this server does not lead the list of streams")
+
+// Put adds or changes a stream. Only the leader may call it.
+func (sm *StateMachine) Put(k Key, rec *Record) error {
+	if !sm.leads {
+		return ErrNotLeader
+	}
+	rec = rec.inherit(sm.streams[k])
+	text, err := json.Marshal(rec)
+	if err != nil {
+		return fmt.Errorf("list stream %s: %w", k.Stream, err)
+	}
+	var r store.Record
+	r.SetBody([]byte(k.subject()), nil, text)
+	r.Time = max(time.Now().UnixNano(), sm.store.State().LastTime.UnixNano())
+	recs := []store.Record{r}
+	if _, err := sm.store.Append(recs, false); err != nil || recs[0].Err != nil {
+		return fmt.Errorf("list stream %s: %w", k.Stream, errors.Join(err, recs[0].Err))
+	}
+	sm.streams[k] = rec
+	sm.staged = append(sm.staged, change{k, rec})
+	return nil
+}
+
+// Delete deletes a stream, and forgets those that were deleted long ago. Only the leader may call it.
+func (sm *StateMachine) Delete(k Key) error {
+	rec := sm.Get(k)
+	if rec == nil {
+		return nil
+	}
+	now := time.Now().UTC()
+	for old, o := range sm.streams {
+		if !o.Deleted.IsZero() && now.Sub(o.Deleted) > deletedAge {
+			if _, err := sm.store.Remove(sm.store.SubjectState(old.subject()).Last, false); err != nil {
+				return fmt.Errorf("forget stream %s: %w", old.Stream, err)
+			}
+			delete(sm.streams, old)
+		}
+	}
+	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, Found: rec.Found, Deleted: now})
+}
+
+// Changes returns the changes since the last call as the entry for an index, nil if there are none.
+// It is called from a group's Propose.
+func (sm *StateMachine) Changes(index uint64) ([]byte, error) {
+	entry, err := sm.store.Changes(index)
+	if err != nil || entry == nil {
+		return nil, err
+	}
+	sm.uncommitted = append(sm.uncommitted, proposal{index, sm.staged})
+	sm.staged = nil
+	return entry, nil
+}

@@ -1,0 +1,218 @@
+package meta
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// server is one copy of the list, and what it was told.
+type server struct {
+	*StateMachine
+	disk *vfs.Mem
+	told map[Key]string // ids of the streams that are there
+}
+
+func (s *server) open(t *testing.T) {
+	t.Helper()
+	var err error
+	s.StateMachine, err = Open(Options{
+		Store: file.Options{FS: s.disk, Dir: "list"},
+		Committed: func(k Key, x *Record) {
+			if delete(s.told, k); x.Deleted.IsZero() {
+				s.told[k] = x.ID
+			}
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// ids returns the streams of a list.
+func (s *server) ids() map[Key]string {
+	all := make(map[Key]string)
+	s.Each(func(k Key, x *Record) { all[k] = x.ID })
+	return all
+}
+
+// system is the copies of the list, and the entries that they have agreed on.
+type system struct {
+	t       *testing.T
+	servers []*server
+	log     [][]byte
+}
+
+func newSystem(t *testing.T, n int) *system {
+	y := &system{t: t}
+	for range n {
+		s := &server{disk: vfs.NewMem(), told: map[Key]string{}}
+		s.open(t)
+		y.servers = append(y.servers, s)
+	}
+	return y
+}
+
+func (y *system) must(err error) {
+	y.t.Helper()
+	if err != nil {
+		y.t.Fatal(err)
+	}
+}
+
+// agree has all others do what the leader has changed.
+func (y *system) agree(leader *server) {
+	y.t.Helper()
+	index := uint64(len(y.log) + 1)
+	entry, err := leader.Changes(index)
+	y.must(err)
+	if entry == nil {
+		return
+	}
+	y.log = append(y.log, entry)
+	y.must(leader.Committed(index))
+	for _, s := range y.servers {
+		if s != leader {
+			y.catchUp(s)
+		}
+	}
+}
+
+func (y *system) catchUp(s *server) {
+	y.t.Helper()
+	for i := s.Applied(); i < uint64(len(y.log)); i++ {
+		y.must(s.Apply(i+1, y.log[i]))
+	}
+}
+
+// Streams come and go under changing leaders, who may lose what nobody has agreed to: all
+// servers have the same list, and each was told of all that is in it.
+func TestListsAreTheSame(t *testing.T) {
+	from, to := testutil.Seeds(20)
+	for seed := from; seed < to; seed++ {
+		rng := rand.New(rand.NewPCG(seed, 2))
+		y := newSystem(t, 3)
+		leader := y.servers[0]
+		leader.Lead(1)
+		for n := range 200 {
+			k := Key{fmt.Sprintf("A.%d", rng.IntN(2)), fmt.Sprint("S", rng.IntN(8))}
+			switch r := rng.IntN(20); {
+			case r < 9:
+				y.must(leader.Put(k, &Record{ID: fmt.Sprint(n), Config: json.RawMessage(`{"name":"S"}`), Members: []string{"N1"}, Created: time.Unix(1, 0).UTC()}))
+			case r < 12:
+				y.must(leader.Delete(k))
+			case r < 18:
+				y.agree(leader)
+			case r == 18: // another one leads
+				leader.Follow("")
+				leader = y.servers[rng.IntN(3)]
+				leader.Lead(uint64(n))
+			default: // one is restarted, and may have lost what was not synced
+				s := y.servers[rng.IntN(3)]
+				if s != leader {
+					s.disk = s.disk.Crash(rng)
+					s.open(t)
+					y.catchUp(s)
+				}
+			}
+		}
+		y.agree(leader)
+		want := leader.ids()
+		for i, s := range y.servers {
+			if got := s.ids(); !maps.Equal(got, want) || !maps.Equal(s.told, want) {
+				t.Fatalf("seed %d: server %d has %v and was told %v, want %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, i, got, s.told, want, seed)
+			}
+		}
+	}
+}
+
+// A server that was away for long gets the list itself. It learns what was deleted, by the
+// id: a later stream of that name is another one. [JC-97]
+func TestListForWhoWasAway(t *testing.T) {
+	y := newSystem(t, 2)
+	leader, away := y.servers[0], y.servers[1]
+	leader.Lead(1)
+	orders, jobs, kept := Key{"A", "ORDERS"}, Key{"A", "JOBS"}, Key{"A", "KEPT"}
+	for _, k := range []Key{orders, jobs, kept} {
+		y.must(leader.Put(k, &Record{ID: "first"}))
+	}
+	y.agree(leader)
+
+	y.servers = y.servers[:1]
+	y.must(leader.Delete(orders))
+	y.must(leader.Delete(jobs))
+	y.agree(leader)
+	y.must(leader.Put(jobs, &Record{ID: "second"}))
+	y.agree(leader)
+	index := uint64(len(y.log))
+	var ask []byte
+	for first := true; first || ask != nil; first = false {
+		part, err := leader.Snapshot(index, ask)
+		y.must(err)
+		ask, err = away.InstallSnapshot(index, part, first)
+		y.must(err)
+	}
+	if away.Applied() != index || away.Get(orders) != nil || away.Get(jobs).ID != "second" || away.Get(kept).ID != "first" {
+		t.Errorf("after %d of %d entries it has %v", away.Applied(), index, away.ids())
+	}
+	if !away.Deleted(orders, "first") || away.Deleted(orders, "other") || away.Deleted(jobs, "second") {
+		t.Error("what was deleted is not known by its id")
+	}
+	if want := map[Key]string{jobs: "second", kept: "first"}; !maps.Equal(away.told, want) {
+		t.Errorf("it was told %v, want %v", away.told, want)
+	}
+}
+
+// The list forgets a deleted stream after a month, when another one is deleted.
+func TestDeletedStreamsAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		y := newSystem(t, 2)
+		leader := y.servers[0]
+		leader.Lead(1)
+		old, late := Key{"A", "OLD"}, Key{"A", "LATE"}
+		for _, k := range []Key{old, late} {
+			y.must(leader.Put(k, &Record{ID: "1"}))
+			y.must(leader.Delete(k))
+			y.agree(leader)
+			<-time.After(deletedAge + time.Hour)
+		}
+		y.must(leader.Put(old, &Record{ID: "2"}))
+		y.must(leader.Delete(old))
+		y.agree(leader)
+		for _, s := range y.servers {
+			if s.Deleted(late, "1") || !s.Deleted(old, "2") || s.store.State().Messages != 1 {
+				t.Errorf("there are %d streams, want the one deleted last", s.store.State().Messages)
+			}
+		}
+	})
+}
+
+// Only the leader changes the list, and what it is sent by others may be anything.
+func TestListRefuses(t *testing.T) {
+	y := newSystem(t, 2)
+	if err := y.servers[1].Put(Key{"A", "S"}, &Record{}); !errors.Is(err, ErrNotLeader) {
+		t.Errorf("a copy takes a stream: %v", err)
+	}
+	leader := y.servers[0]
+	leader.Lead(1)
+	y.must(leader.Put(Key{"A", "S"}, &Record{ID: strings.Repeat("x", 100)}))
+	entry, err := leader.Changes(1)
+	y.must(err)
+	for i := range entry {
+		for _, bad := range [][]byte{entry[:i], slices.Concat(entry[:i], []byte{entry[i] ^ 0x55}, entry[i+1:])} {
+			s := newSystem(t, 1).servers[0]
+			_ = s.Apply(1, bad) // an error, or another list: no crash
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+)
+
+// The successor's part in an orderly change of leader; handover.go describes the steps.
+
+const (
+	// twinTimeout is how long a twin may be on its way over a route.
+	twinTimeout = time.Minute
+	// twinMargin is for a twin that its server has not yet queued for the route.
+	twinMargin = time.Second
+)
+
+// takeLead holds publishes until this copy leads and has those of the leader before it.
+func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
+	broker, late := rep.Stream.Env.Broker, time.After(forwardTimeout)
+	// What is on its way here already, for other subscribers, may have been stored by the leader.
+	broker.AwaitRoutes(routeTimeout)
+	_ = rep.Stream.Inspect(func() {
+		rep.gate.change(func() { r.held.takeAll() })
+		rep.subscribe(r)
+	})
+	broker.AwaitRoutes(routeTimeout)
+	if rep.sendStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.await(r.heard, late) && rep.gate.isComplete(r) {
+		rep.await(r.settled, late)
+	}
+	var t *twins
+	rep.openGate(r, func(held []catchup.Publish) {
+		if !r.complete || rep.lead != from.Term+1 { // a leader in between may have stored them
+			return
+		}
+		t = newTwins(r.passed.list)
+		rep.gate.twins = append(rep.gate.twins, t)
+		rep.machine.PutBack(append(r.passed.takeAll(), slices.DeleteFunc(held, func(p catchup.Publish) bool { return t.strike(&p) })...))
+	})
+	broker.AwaitRoutes(twinTimeout)
+	rep.await(nil, time.After(twinMargin))
+	_ = rep.Stream.Inspect(func() {
+		rep.gate.change(func() {
+			rep.gate.twins = slices.DeleteFunc(rep.gate.twins, func(x *twins) bool { return x == t })
+			rep.removeIdleGate()
+		})
+	})
+}
+
+// isTakingOver reports whether this copy is the successor in a relay.
+func (g *gate) isTakingOver() (takes bool) {
+	g.change(func() { takes = g.forwarding != nil && !g.forwarding.gives })
+	return takes
+}
+
+// isComplete reports whether the leader has passed on all that it has held.
+func (g *gate) isComplete(r *forwarding) (complete bool) {
+	g.change(func() { complete = r.complete })
+	return complete
+}
+
+// subscribe subscribes a successor to the stream's subjects, unless it leads already. It runs on the
+// stream's goroutine.
+func (rep *Replica) subscribe(r *forwarding) {
+	if rep.lead != 0 {
+		return
+	}
+	for _, subject := range rep.Stream.Config().Subjects {
+		if sub, err := rep.Stream.Subscribe(subject); err == nil { // else it fails again, when the copy leads
+			rep.gate.change(func() { r.subs = append(r.subs, sub) })
+		}
+	}
+}
+
+// takeSubscriptions returns those of a relay, for a copy that begins to lead.
+func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
+	rep.gate.change(func() {
+		if r := rep.gate.forwarding; r != nil {
+			subs, r.subs = r.subs, nil
+		}
+	})
+	return rep.keepSubjects(subs)
+}
+
+// beginTakingLead makes this copy the successor, and reports whether it can be.
+func (rep *Replica) beginTakingLead(from *catchup.Forwarding) bool {
+	if !rep.follows.Load() {
+		return false
+	}
+	select {
+	case rep.forwarding <- struct{}{}:
+	default:
+		return false
+	}
+	r := rep.newForwarding(from.ID, false)
+	rep.gate.change(func() { rep.gate.forwarding = r })
+	rep.Stream.RunBetweenTurns(false, func() { rep.machine.Divert(rep.gate.divert) }) // before it hears that it leads
+	rep.Stream.Env.Broker.Go("stream takes over", func() { rep.takeLead(r, from) })
+	return true
+}

@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+// repairFromPeers sets the store up to fetch messages that are damaged on disk from other copies.
+func (rep *Replica) repairFromPeers() {
+	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, Ask: rep.opt.Ask}
+	rep.Stream.Messages.(*file.Store).HealFrom(func(seq uint64, into *store.Record) error {
+		err := fetcher.Fetch(seq, into)
+		if err == nil {
+			rep.fetched.Add(1)
+		}
+		return err
+	})
+}
+
+// otherServers returns the other servers that have a complete copy.
+func (rep *Replica) otherServers() (list []string, err error) {
+	err = rep.runOnGroups(func() error {
+		if rep.group == nil {
+			return store.ErrAway
+		}
+		for _, c := range rep.group.Progress() {
+			if !c.Learns() {
+				list = append(list, c.Server)
+			}
+		}
+		return nil
+	})
+	return list, err
+}
+
+// reportFetched logs that messages are damaged on this server's disk.
+func (rep *Replica) reportFetched() {
+	if n := rep.fetched.Swap(0); n > 0 {
+		s := rep.Stream
+		s.Env.Log.Warnf("JetStream stream '%s > %s': messages are damaged on this server's disk: %d were read from other copies, which replace them",
+			s.Env.Account.Name(), s.Name, n)
+	}
+}
+
+// PeerMethod names the call that AskPeers makes.
+const PeerMethod = "message"
+
+// AskPeers returns an Options.Ask for the servers that are present.
+func AskPeers(ep *rpc.Endpoint, isPresent func(server string) bool) func(string, *catchup.Request, *catchup.Response) error {
+	return func(server string, q *catchup.Request, a *catchup.Response) error {
+		return ep.Call(server, PeerMethod, q, a, func() bool { return !isPresent(server) })
+	}
+}
+
+// ServePeer answers a PeerMethod.
+func (r *Registry) ServePeer(c *rpc.Request) (any, *api.Error) {
+	var q catchup.Request
+	if err := c.Read(&q); err != nil {
+		return nil, err
+	}
+	return r.Answer(&q), nil
+}
+
+// Answer answers another server's question: with a message that is damaged there, with the
+// result of a comparison, or about a change of leader.
+func (r *Registry) Answer(q *catchup.Request) *catchup.Response {
+	rep := r.OfGroup(q.Group)
+	if rep != nil && (q.Compared > 0 || q.Wrong) {
+		return rep.serveComparison(q)
+	}
+	if rep != nil && q.Relay != nil {
+		return &catchup.Response{Accepted: rep.serveForwarding(q.Relay)}
+	}
+	if rep != nil && q.Pulls != nil {
+		return &catchup.Response{Replies: rep.pulls.answer(q.Pulls)}
+	}
+	if rep != nil {
+		return catchup.Serve(rep.Stream.Messages.(*file.Store), q)
+	}
+	return &catchup.Response{}
+}

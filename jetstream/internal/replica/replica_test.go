@@ -1,0 +1,458 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/protocol"
+)
+
+const groupName = "S"
+
+// broker is a server as the stream knows it, with a client.
+type broker struct {
+	group   group.Group
+	core    *core.Broker
+	account *core.Account
+	client  *core.Publisher
+	stream  *stream.Stream
+}
+
+// host has room for everything.
+type host struct{}
+
+func (host) AddUsage(*api.StreamConfig, int64)           {}
+func (host) Refuses(*api.StreamConfig, int64) *api.Error { return nil }
+func (host) NoteRefused(error)                           {}
+func (host) MaxAckPending(*api.StreamConfig) int         { return 0 }
+func (host) ServeDirect(*stream.Stream, string) ([]*core.Subscription, error) {
+	return nil, nil
+}
+
+// newBroker opens a stream on a disk. What its clients hear goes to answers.
+func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, answers chan<- string) *broker {
+	t.Helper()
+	b, log := new(broker), new(testutil.Log)
+	b.core = core.New(&b.group, log)
+	b.account, b.client = b.core.Account("APP"), b.core.NewPublisher(core.KindJetStream)
+	b.stream = stream.New(&stream.Env{
+		Options: stream.Options{FS: disk, Wall: time.Time.UnixNano, MaxPayload: 1 << 20, MaxBufferedMsgs: 1000, MaxBufferedBytes: 1 << 20},
+		Account: b.account, Broker: b.core, Log: log, Interest: new(consumer.Interest), Batches: new(stream.OpenBatches), Host: host{},
+	}, cfg, time.Now(), "data")
+	b.stream.Identity, b.stream.Replicated = 7, true
+	if err := b.stream.Open(cfg); err != nil {
+		t.Fatal(err)
+	}
+	_, err := b.account.Handle("_INBOX.*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		answers <- string(m.Payload())
+		return true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// trio is three servers with all their goroutines, and a stream that has a copy on each.
+type trio struct {
+	t         *testing.T
+	brokers   [3]*broker
+	members   [3]*Replica
+	disks     [3]*vfs.Mem
+	logs      [3]*testutil.Log
+	copies    [3]Registry
+	answers   chan string  // to publishers
+	old       atomic.Bool  // there are servers that know nothing of comparing
+	silent    atomic.Bool  // copies do not answer each other's questions
+	published atomic.Int64 // calls of publish
+	// asked sees each question to another copy, and reports whether that gets and understands it.
+	asked atomic.Pointer[func(server string, q *catchup.Request) bool]
+
+	firstSeq   uint64
+	perSubject int64 // max_msgs_per_subject
+	unsynced   bool  // acknowledgements do not wait for the disk
+
+	mu    sync.Mutex // guards the fields below
+	sites [3]*cluster.Node
+	lost  func(to string) bool // whether what is sent to a server is lost, nil for never
+}
+
+func (x *trio) site(i int) *cluster.Node {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.sites[i]
+}
+
+func (x *trio) setLost(lost func(to string) bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.lost = lost
+}
+
+func (x *trio) loses(to string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.lost != nil && x.lost(to)
+}
+
+// start starts a server with its copy.
+func (x *trio) start(i int) {
+	x.t.Helper()
+	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3, FirstSeq: x.firstSeq, MaxMsgsPerSubject: x.perSubject}
+	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
+		x.t.Fatal(err)
+	}
+	if x.disks[i] == nil {
+		x.disks[i] = vfs.NewMem()
+	}
+	disk := x.disks[i]
+	b := newBroker(x.t, disk, cfg, x.answers)
+	log := new(testutil.Log)
+	b.stream.Env.Log, x.logs[i] = log, log
+	site, err := cluster.Open(cluster.Options{
+		Server: fmt.Sprint("N", i), Size: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
+		Place: func() cluster.Place { return cluster.Place{} }, Committed: func(meta.Key, *meta.Record) {},
+		Send: func(to string, m []byte) {
+			if o := x.site(int(to[1] - '0')); o != nil && !x.loses(to) {
+				_ = o.Receive(slices.Clone(m), false) // the groups survive what is lost
+			}
+		},
+		Tell: func(m []byte) {
+			for k := range x.sites {
+				if o := x.site(k); o != nil && k != i {
+					_ = o.NotePeer(m)
+				}
+			}
+		},
+		Join: func(string) raft.StateMachine {
+			x.site(i).Enqueue(x.members[i].FindGroup)
+			return x.members[i]
+		},
+	})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	member, err := New(b.stream, Options{
+		Server: fmt.Sprint("N", i), Group: groupName, Groups: site, Led: func() {}, Ended: func() {},
+		CanCompare: func() bool { return !x.old.Load() },
+		Ask: func(server string, q *catchup.Request, a *catchup.Response) error {
+			if x.silent.Load() {
+				return rpc.ErrNoResponse
+			}
+			if f := x.asked.Load(); f != nil && !(*f)(server, q) {
+				return nil
+			}
+			*a = *x.copies[server[1]-'0'].Answer(q)
+			return nil
+		},
+	})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	x.copies[i].Add(member)
+	b.stream.Start()
+	x.brokers[i], x.members[i] = b, member
+	x.mu.Lock()
+	x.sites[i] = site
+	x.mu.Unlock()
+}
+
+// stop ends a server.
+func (x *trio) stop(i int) {
+	site := x.site(i)
+	x.mu.Lock()
+	x.sites[i] = nil
+	x.mu.Unlock()
+	if err := site.Close(); err != nil {
+		x.t.Error(err)
+	}
+	b := x.brokers[i]
+	b.stream.StopServing()
+	b.stream.EndPulls()
+	b.stream.Stop()
+	if err := b.stream.Messages.Close(); err != nil {
+		x.t.Error(err)
+	}
+	b.core.CloseAll(protocol.ServerShutdown)
+	b.group.Wait()
+}
+
+// publish has a client publish wherever the stream is led, until that is acknowledged.
+func (x *trio) publish(text string) (seq uint64) {
+	x.t.Helper()
+	answers := make(chan string, 300) // its own: a publish that was repeated may be answered late, and twice
+	reply := fmt.Sprint("reply.", x.published.Add(1))
+	for _, b := range x.brokers {
+		sub, err := b.account.Handle(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			answers <- string(m.Payload())
+			return true
+		})
+		if err != nil {
+			x.t.Fatal(err)
+		}
+		defer b.account.Unhandle(sub)
+	}
+	for range 100 {
+		for i, b := range x.brokers {
+			if x.site(i) == nil {
+				continue
+			}
+			header := fmt.Sprintf("%s\r\nNats-Msg-Id: %s\r\n\r\n", api.HeaderVersion, text)
+			b.client.PublishAs(b.account, []byte("s.x"), []byte(reply), nil, []byte(header), []byte(text))
+			b.client.EndBatch()
+		}
+		select {
+		case answer := <-answers:
+			var a struct {
+				Seq   uint64
+				Error *api.Error
+			}
+			if err := json.Unmarshal([]byte(answer), &a); err != nil || a.Error != nil {
+				x.t.Fatalf("%q is answered with %q", text, answer)
+			}
+			return a.Seq
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	x.t.Fatalf("nobody stores %q", text)
+	return 0
+}
+
+// startTrio starts three servers, the first of which leads a stream that all are to have.
+func startTrio(t *testing.T) *trio {
+	return (&trio{t: t, answers: make(chan string, 100)}).begin()
+}
+
+// startUnsyncedTrio is startTrio with a sync_interval.
+func startUnsyncedTrio(t *testing.T) *trio {
+	return (&trio{t: t, answers: make(chan string, 100), unsynced: true}).begin()
+}
+
+func (x *trio) begin() *trio {
+	t := x.t
+	for i := range x.sites {
+		x.start(i)
+	}
+	if err := x.members[0].Bootstrap(); err != nil {
+		t.Fatal(err)
+	}
+	x.members[0].Want([]string{"N0", "N1", "N2"})
+	if !x.members[0].AwaitLeader(10 * time.Second) {
+		t.Fatal("the first server does not lead")
+	}
+	return x
+}
+
+// A stream on three servers goes on when the one that leads it ends, and has all that was
+// acknowledged before. [JC-43] [JC-44]
+func TestStreamOutlivesItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startTrio(t)
+		<-time.After(time.Second)
+		if found, err := x.members[1].Restart(); err != nil || !found { // the leader has been faster
+			t.Errorf("a copy that was taken in already does not go on: %t, %v", found, err)
+		}
+		if n := len(x.members[0].Progress()); n < 1 {
+			t.Errorf("it serves with %d other copies", n)
+		}
+		for n := range 50 {
+			if seq := x.publish(fmt.Sprint("text ", n)); seq != uint64(n+1) {
+				t.Fatalf("text %d is message %d", n, seq)
+			}
+		}
+		<-time.After(10 * time.Second) // all copies are there
+		x.stop(0)
+		for n := 50; n < 100; n++ {
+			if seq := x.publish(fmt.Sprint("text ", n)); seq != uint64(n+1) {
+				t.Fatalf("text %d is message %d without the first leader", n, seq)
+			}
+		}
+		<-time.After(time.Second)
+		for i := 1; i < 3; i++ {
+			var got []string
+			s := x.brokers[i].stream
+			var r store.Record
+			for seq := uint64(1); ; seq = r.Seq + 1 {
+				if _, err := s.Messages.Next(nil, seq, &r); err != nil {
+					break
+				}
+				got = append(got, string(r.Payload))
+			}
+			if len(got) != 100 || got[99] != "text 99" || !slices.Contains(got, "text 0") {
+				t.Errorf("N%d has %d messages: %q", i, len(got), got)
+			}
+		}
+		x.stop(1)
+		x.stop(2)
+	})
+}
+
+// A server that ends while its copy leads, and hears nobody, does not wait for them: calls about the
+// stream return.
+func TestServerEndsWhileItLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startTrio(t)
+		<-time.After(10 * time.Second) // all copies are there
+		x.mu.Lock()
+		others := x.sites
+		x.sites[1], x.sites[2] = nil, nil
+		x.mu.Unlock()
+		b := x.brokers[0]
+		b.client.PublishAs(b.account, []byte("s.x"), nil, nil, nil, []byte("text"))
+		b.client.EndBatch()
+		stopped := make(chan bool)
+		go func() {
+			x.stop(0)
+			close(stopped)
+		}()
+		select {
+		case <-stopped:
+		case <-time.After(time.Minute):
+			t.Fatal("it waits for the other servers")
+		}
+		x.mu.Lock()
+		x.sites[1], x.sites[2] = others[1], others[2]
+		x.mu.Unlock()
+		x.stop(1)
+		x.stop(2)
+	})
+}
+
+// startRottenTrio starts three servers with 20 messages, of which "text 7" is damaged on the second.
+func startRottenTrio(t *testing.T) *trio {
+	x := startTrio(t)
+	for n := range 20 {
+		x.publish(fmt.Sprint("text ", n))
+	}
+	<-time.After(10 * time.Second) // all copies are there
+	x.stop(1)
+	x.copies[1].Remove(x.members[1])
+	if n := x.rot(1, "text 7"); n != 1 {
+		t.Fatalf("the message is on the disk %d times", n)
+	}
+	x.start(1)
+	if found, err := x.members[1].Restart(); err != nil || !found {
+		t.Fatalf("the copy does not go on: %v", err)
+	}
+	<-time.After(10 * time.Second)
+	return x
+}
+
+// An idle copy that could not be healed is tried again within a minute.
+func TestIdleCopyIsHealedLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startRottenTrio(t)
+		s, tick := x.brokers[1].stream, 0
+		lostAfter := func(ticks int) uint64 {
+			for range ticks {
+				tick++
+				s.RunMaintenance(tick, 0)
+				<-time.After(time.Second)
+			}
+			return s.Messages.State().Lost.Count
+		}
+		x.silent.Store(true)
+		_ = s.Messages.Load(8, new(store.Record)) // finds the damage
+		if n := lostAfter(30); n != 1 {
+			t.Errorf("%d messages are lost while no other copy answers, want 1", n)
+		}
+		x.silent.Store(false)
+		if n := lostAfter(60); n != 0 {
+			t.Errorf("%d messages are lost a minute after the others are back", n)
+		}
+		for i := range x.sites {
+			x.stop(i)
+		}
+	})
+}
+
+// A message that has rotted on one server's disk is read from another server, and put back. [JC-114]
+func TestRottenMessageComesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startRottenTrio(t)
+		s := x.brokers[1].stream
+		var r store.Record
+		if err := s.Messages.Load(8, &r); err != nil || string(r.Payload) != "text 7" {
+			t.Errorf("the damaged message is read as %q, %v", r.Payload, err)
+		}
+		x.members[1].Maintain()
+		if log := x.logs[1].String(); !strings.Contains(log, "'APP > S': messages are damaged on this server's disk: 1 were read from other copies") {
+			t.Errorf("the log says\n%s", log)
+		}
+		s.Maintain()
+		if st := s.Messages.State(); st.Lost.Count > 0 || st.Messages != 20 {
+			t.Errorf("it has %d messages, lost are %v", st.Messages, st.Lost.Seqs)
+		}
+		if n := x.rot(1, "text 7"); n != 1 {
+			t.Errorf("the message is on the disk %d times after that", n)
+		}
+		for i := range x.sites {
+			x.stop(i)
+		}
+	})
+}
+
+// rot changes a text wherever the stream has it on a server's disk, and returns how often that was.
+func (x *trio) rot(i int, text string) (n int) {
+	for _, name := range x.disks[i].Files() {
+		if !strings.HasPrefix(name, "data/") || !strings.HasSuffix(name, ".seg") {
+			continue
+		}
+		if at := bytes.Index(x.disks[i].Bytes(name), []byte("s.x"+api.HeaderVersion+"\r\nNats-Msg-Id: "+text+"\r\n\r\n"+text)); at >= 0 {
+			x.disks[i].Bytes(name)[at] ^= 4
+			n++
+		}
+	}
+	return n
+}
+
+// A new stream takes no message while it has one copy, wherever its sequences begin.
+func TestNewStreamWaitsForItsSecondCopy(t *testing.T) {
+	for _, first := range []uint64{0, 1, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			x := &trio{t: t, answers: make(chan string, 100), firstSeq: first}
+			x.setLost(func(string) bool { return true })
+			for i := range x.sites {
+				x.start(i)
+			}
+			if err := x.members[0].Bootstrap(); err != nil {
+				t.Fatal(err)
+			}
+			x.members[0].Want([]string{"N0", "N1", "N2"})
+			if x.members[0].AwaitLeader(5 * time.Second) {
+				t.Errorf("with first_seq %d the stream is served by one copy", first)
+			}
+			x.setLost(nil)
+			if !x.members[0].AwaitLeader(10 * time.Second) {
+				t.Errorf("with first_seq %d the stream is not served", first)
+			} else if seq := x.publish("text"); seq != max(first, 1) {
+				t.Errorf("with first_seq %d the first message is %d", first, seq)
+			}
+			for i := range x.sites {
+				x.stop(i)
+			}
+		})
+	}
+}

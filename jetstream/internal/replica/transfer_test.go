@@ -1,0 +1,133 @@
+package replica
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+)
+
+// The servers of a trio have no routes: a test sends a publish to those that would get it.
+
+// handOverWith has the first server hand over to the second, and calls step before each step of the relay.
+// The step is lost if that returns false.
+func (x *trio) handOverWith(step func(s catchup.Step) bool) {
+	x.t.Helper()
+	x.watchQuestions(func(_ string, q *catchup.Request) bool { return q.Relay == nil || step(q.Relay.Step) })
+	if err := x.members[0].TransferLeadership("N1"); err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+// expectStored waits until all has settled, and compares the second copy's messages.
+func (x *trio) expectStored(want ...string) {
+	x.t.Helper()
+	<-time.After(10 * time.Second)
+	if got := x.texts(1); !slices.Equal(got, want) {
+		x.t.Errorf("the stream has %q, want %q", got, want)
+	}
+	listeners := 0
+	for _, b := range x.brokers {
+		if b.account.HasInterest([]byte("s.x")) {
+			listeners++
+		}
+	}
+	if listeners != 1 {
+		x.t.Errorf("%d servers subscribe to the stream's subject", listeners)
+	}
+}
+
+// During a hand-over, publishes reach the leader, both servers, or only the successor, and one reaches the
+// successor late. Each is stored once, in order. [JC-40]
+func TestRelayStoresEachPublishOnce(t *testing.T) {
+	withTrio(t, func(t *testing.T, x *trio) {
+		x.handOverWith(func(s catchup.Step) bool {
+			switch s {
+			case catchup.StepExpect:
+				x.send(0, "s.x", "", "leader")
+			case catchup.StepReady:
+				for _, server := range []int{0, 1} {
+					x.send(server, "s.x", "", "both")
+					x.send(server, "s.x", "", "both")
+				}
+				x.send(0, "s.x", "", "late")
+			default:
+			}
+			return true
+		})
+		<-time.After(twinMargin / 2)
+		x.send(1, "s.x", "", "late")
+		x.send(1, "s.x", "", "both")
+		x.send(1, "s.x", "", "successor")
+		x.expectStored("leader", "both", "both", "late", "both", "successor")
+	})
+}
+
+// A successor of an earlier version knows of no relay. The leader stores what it has held, and hands over
+// all the same. [JC-96]
+func TestHandOverToAnEarlierVersion(t *testing.T) {
+	withTrio(t, func(t *testing.T, x *trio) {
+		x.handOverWith(func(catchup.Step) bool {
+			x.send(0, "s.x", "", "held")
+			synctest.Wait()
+			return false
+		})
+		if x.expectStored("held"); !x.members[1].Leadership().Leads {
+			t.Error("the second server does not lead")
+		}
+	})
+}
+
+// The successor never hears that it is to lead. The leader stays, and stores what has come meanwhile.
+// The successor drops its own share, also when it leads later.
+func TestLeaderThatStaysStoresWhatItHasHeld(t *testing.T) {
+	withTrio(t, func(t *testing.T, x *trio) {
+		x.setLost(func(to string) bool { return to == "N1" })
+		x.handOverWith(func(s catchup.Step) bool {
+			if s == catchup.StepReady {
+				x.send(0, "s.x", "", "held")
+				x.send(1, "s.x", "", "held")
+			}
+			return s != catchup.StepCancel
+		})
+		<-time.After(5 * time.Second)
+		x.setLost(nil)
+		x.expectStored("held")
+		x.handOverWith(func(catchup.Step) bool { return true })
+		x.expectStored("held")
+	})
+}
+
+// What the leader has held never reaches its successor, which cannot know what was stored of its own share.
+// It drops that, and goes on.
+func TestSuccessorGoesOnWithoutTheRelay(t *testing.T) {
+	withTrio(t, func(t *testing.T, x *trio) {
+		x.handOverWith(func(s catchup.Step) bool {
+			if s == catchup.StepReady {
+				x.send(1, "s.x", "", "held")
+			}
+			return s != catchup.StepLast
+		})
+		<-time.After(forwardTimeout)
+		synctest.Wait()
+		x.send(1, "s.x", "", "later")
+		x.expectStored("later")
+	})
+}
+
+// The lines that servers add to a traced publish differ by the way that it has come, and do not hide a twin.
+// A line of its publisher's tells it from another publish.
+func TestTwinsOfTracedPublishes(t *testing.T) {
+	publish := func(header string) catchup.Publish {
+		return catchup.Publish{Subject: []byte("s"), Header: []byte("NATS/1.0\r\n" + header + "\r\n")}
+	}
+	twins := newTwins([]catchup.Publish{publish("Id: 1\r\n")})
+	if twins.strike(new(publish("Id: 2\r\n"))) {
+		t.Error("another publish is taken for a twin")
+	}
+	if !twins.strike(new(publish("Id: 1\r\nNats-Trace-Hop: 2\r\nMidge-Trace-Parent: x\r\n"))) {
+		t.Error("the twin is not found")
+	}
+}

@@ -1,0 +1,201 @@
+package stream
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// startWithConsumer returns three copies that are the same and have consumer EACH. N1 leads.
+func startWithConsumer(t *testing.T) *members {
+	all := newMembers(t, 1)
+	t.Cleanup(all.stopAll)
+	if err := all.run(0); err != nil {
+		t.Fatal(err)
+	}
+	all.moveLead(all.servers[0])
+	all.stepUntil("there is a consumer", func() bool { return all.settled() && all.servers[0].bench.stream.Consumer("EACH") != nil })
+	return all
+}
+
+func (all *members) stepUntil(what string, done func() bool) {
+	all.t.Helper()
+	for n := 0; !done(); n++ {
+		if err := all.step(); err != nil || n == 500_000 {
+			all.t.Fatalf("waiting until %s: %v%s", what, err, all)
+		}
+	}
+}
+
+// handOverTo asks whoever leads to hand over to a server.
+func (all *members) handOverTo(to *member) {
+	for _, m := range all.servers {
+		if m != to && m.host != nil && m.host.Group(groupName).Leads() {
+			_ = m.host.Group(groupName).TransferLeadership(to.name) // it is asked again
+		}
+	}
+}
+
+func (all *members) moveLead(to *member) {
+	all.t.Helper()
+	all.stepUntil(to.name+" leads", func() bool {
+		all.handOverTo(to)
+		return to.bench.stream.isLeading()
+	})
+	to.bench.turn(action{do: func(b *bench) { b.publish("s.1", "", "", "for all copies to apply") }})
+	all.stepUntil("all copies are the same", all.settled)
+}
+
+// A consumer whose file is damaged on one server is offline only while that server leads, and an update
+// writes the file anew. [J-68]
+func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := startWithConsumer(t)
+		good, bad := all.servers[0], all.servers[1]
+		file := bad.disk.Bytes("data/consumers/EACH.meta")
+		file[len(file)/2] ^= 1
+		s := bad.bench.stream
+		if all.moveLead(bad); s.WhyOffline("EACH") == "" || len(s.HealthProblems()) != 1 {
+			t.Fatalf("the consumer is not offline, and health says %v", s.HealthProblems())
+		}
+		if all.moveLead(good); len(s.HealthProblems()) > 0 {
+			t.Errorf("as a follower it still says %v", s.HealthProblems())
+		}
+		good.bench.turn(action{do: func(b *bench) {
+			b.call(func() {
+				next := *b.stream.Consumer("EACH").Config()
+				next.Description = "anew"
+				if err := b.stream.UpdateConsumer(b.stream.Consumer("EACH"), &next); err != nil {
+					t.Error(err)
+				}
+			})
+		}})
+		all.stepUntil("all have the update", all.settled)
+		if all.moveLead(bad); s.Consumer("EACH") == nil || s.WhyOffline("EACH") != "" || len(s.HealthProblems()) > 0 {
+			t.Errorf("the consumer is offline for %q, and health says %v", s.WhyOffline("EACH"), s.HealthProblems())
+		}
+	})
+}
+
+// A copy that lacks the descriptors to open a consumer gives up, and does not lead without it. [J-70]
+func TestCopyDoesNotLeadWithoutAConsumer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := startWithConsumer(t)
+		short := all.servers[1]
+		short.faulty = true
+		short.bench.disk.SetHook(func(_ int, op vfs.Op, name string) error {
+			if op == vfs.OpOpen && strings.Contains(name, "EACH") {
+				return syscall.EMFILE
+			}
+			return nil
+		})
+		all.stepUntil("it leads or gives up", func() bool {
+			all.handOverTo(short)
+			return short.broken || short.host == nil || short.bench.stream.isLeading()
+		})
+		if short.host != nil && !short.broken {
+			t.Errorf("it leads, and the consumer is offline: %s", short.bench.stream.WhyOffline("EACH"))
+		}
+	})
+}
+
+// send has a leader take message n of the clients.
+func (m *member) send(n int) {
+	all := m.all
+	for len(all.sent) <= n {
+		all.sent = append(all.sent, fmt.Sprint("text ", len(all.sent)))
+	}
+	m.bench.turn(action{do: func(b *bench) { all.publish(b, n) }})
+}
+
+// failingLog fails to take one turn.
+type failingLog struct {
+	entryLog
+	failed bool
+}
+
+func (l *failingLog) Commit(last uint64, changed bool, notes []note) (uint64, bool, error) {
+	if !l.failed {
+		l.failed = true
+		return last, false, store.ErrFull
+	}
+	return l.entryLog.Commit(last, changed, notes)
+}
+
+// A leader that could not propose a turn acknowledges nothing of it, although its stream goes on until
+// the group has heard of that. [JC-80]
+func TestFailedTurnIsNotAcknowledged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := startWithConsumer(t)
+		leader := all.servers[0]
+		s := leader.bench.stream
+		leader.faulty, s.log = true, &failingLog{entryLog: s.log}
+		leader.send(0)
+		stuck := s.isStuck() // as the stream's goroutine asks next
+		s.publisher.EndBatch()
+		if len(all.stored) > 0 || !stuck {
+			t.Errorf("acknowledged are %v, which no other copy has; the stream is stuck: %v", all.stored, stuck)
+		}
+	})
+}
+
+// A follower that could not apply an entry applies none of the next ones, which are on their way already.
+// It has all of them when it is opened anew. [JC-97]
+func TestCopySkipsNoEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := startWithConsumer(t)
+		follower := all.servers[1]
+		follower.faulty = true
+		failOnce := vfs.FailNth(vfs.OpWrite, "", 1, false, vfs.ErrNoSpace)
+		follower.bench.disk.SetHook(func(n int, op vfs.Op, name string) error {
+			if !strings.HasPrefix(name, "data/msgs/") {
+				return nil
+			}
+			return failOnce(n, op, name)
+		})
+		for n := range 5 {
+			all.servers[0].send(n)
+		}
+		all.stepUntil("it has failed", func() bool { return follower.broken || follower.host == nil })
+		all.stepUntil("all have applied everything", all.settled)
+		if err := all.judge(); err != nil || len(all.stored) != 5 {
+			t.Errorf("%d of 5 are acknowledged: %v", len(all.stored), err)
+		}
+	})
+}
+
+// A copy that is killed right after it has got the state knows the ids of messages that are gone. [J-23]
+func TestInstalledIDsSurviveAKill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := startWithConsumer(t)
+		leader, late := all.servers[0], all.servers[1]
+		late.stop(false)
+		late.disk = vfs.NewMem()
+		leader.send(0)
+		leader.bench.turn(action{do: func(b *bench) {
+			b.call(func() {
+				if _, err := b.stream.purge(store.Purge{}); err != nil {
+					t.Error(err)
+				}
+			})
+		}})
+		before := all.installed
+		all.stepUntil("it has the state", func() bool {
+			all.wantAll()
+			return all.installed > before
+		})
+		late.stop(false)
+		if err := late.start(); err != nil {
+			t.Fatal(err)
+		}
+		seq := all.stored["text 0"]
+		if id := late.bench.stream.dedupe.FindID(seq); id != "0" {
+			t.Errorf("message %d has the id %q, want 0", seq, id)
+		}
+	})
+}

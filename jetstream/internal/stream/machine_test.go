@@ -1,0 +1,496 @@
+package stream
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// members is a stream with three copies, each on a server of its own, and clients that follow
+// its leader. Everything happens in one goroutine, as a seed says.
+type members struct {
+	t       *testing.T
+	rng     *rand.Rand
+	servers [3]*member
+	links   [3][3][][]byte // frames on their way, from and to
+	cut     [3][3]bool
+	calm    bool
+	err     error // found by a copy
+
+	sent      []string          // texts of messages, by number
+	stored    map[string]uint64 // sequences that were acknowledged, by text
+	delivered map[uint64]string // where messages are acknowledged, by sequence
+	done      map[uint64]bool   // acknowledgements that were confirmed
+
+	installed, leaders, stops int
+}
+
+type member struct {
+	all   *members
+	n     int
+	name  string
+	disk  *vfs.Mem
+	bench *bench
+	copy  *StateMachine
+	host  *raft.Host
+	batch *raft.Batch
+
+	faulty bool // a call to its disk has failed since it was started
+	broken bool // it has had an error since, and is stopped soon
+}
+
+const groupName = "S"
+
+func newMembers(t *testing.T, seed uint64) *members {
+	return &members{
+		t: t, rng: rand.New(rand.NewPCG(seed, 5)), calm: true,
+		stored: map[string]uint64{}, delivered: map[uint64]string{}, done: map[uint64]bool{},
+	}
+}
+
+func (all *members) stopAll() {
+	for _, m := range all.servers {
+		if m != nil && m.host != nil {
+			m.stop(false)
+		}
+	}
+}
+
+// Send implements quorum.Transport.
+func (m *member) Send(to string, frame []byte) {
+	for i, o := range m.all.servers {
+		if o.name == to && !m.all.cut[m.n][i] {
+			m.all.links[m.n][i] = append(m.all.links[m.n][i], slices.Clone(frame))
+		}
+	}
+}
+
+// machine is the copy as its group knows it.
+type machine struct {
+	*StateMachine
+	member *member
+}
+
+func (m machine) problem(err error) { m.member.problem(err) }
+
+// problem notes an error, which only a failing disk excuses.
+func (m *member) problem(err error) {
+	if err != nil && m.faulty {
+		m.broken = true
+	} else if err != nil && m.all.err == nil {
+		m.all.err = fmt.Errorf("%s: %w", m.name, err)
+	}
+}
+
+// failDisk has a few calls to the disk fail in a row, soon.
+func (m *member) failDisk() {
+	rng := m.all.rng
+	cause := []error{vfs.ErrIO, vfs.ErrNoSpace, syscall.EMFILE}[rng.IntN(3)]
+	from, lasts := m.bench.disk.Calls()+1+rng.IntN(30), 1+rng.IntN(8)
+	m.bench.disk.SetHook(func(n int, _ vfs.Op, _ string) error {
+		if n < from || n >= from+lasts {
+			return nil
+		}
+		m.faulty = true
+		return cause
+	})
+}
+
+func (m machine) Lead(uint64) {
+	m.member.all.leaders++
+	m.problem(m.StateMachine.Lead())
+}
+func (m machine) Follow(string) { m.problem(m.StateMachine.Follow()) }
+func (m machine) End(err error) { m.problem(err) }
+
+// Apply and Release keep their errors from the group, which in a server hears of them only later.
+func (m machine) Apply(index uint64, text []byte) error {
+	m.problem(m.StateMachine.Apply(index, text))
+	return nil
+}
+
+func (m machine) Committed(index uint64) error {
+	m.problem(m.StateMachine.Committed(index))
+	return nil
+}
+
+func (m machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
+	ask, err := m.StateMachine.InstallSnapshot(index, part, first)
+	if ask == nil && err == nil {
+		m.member.all.installed++
+	}
+	return ask, err
+}
+
+// Propose implements entry.Proposer.
+func (m *member) Propose(entry func(index uint64) []byte) error {
+	if m.host == nil || m.host.Group(groupName) == nil {
+		return raft.ErrNotLeader
+	}
+	return m.host.Group(groupName).Propose(entry)
+}
+
+// ReadIndex implements entry.Proposer.
+func (m *member) ReadIndex() uint64 {
+	if m.host != nil && m.host.Group(groupName) != nil {
+		if question, err := m.host.Group(groupName).ReadIndex(); err == nil {
+			return question
+		}
+	}
+	return math.MaxUint64
+}
+
+// start starts a server on what is on its disk.
+func (m *member) start() error {
+	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3}
+	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
+		return err
+	}
+	m.bench = newBenchOn(m.all.t, m.disk, cfg)
+	m.bench.watch = m.hear
+	var err error
+	m.copy, err = m.bench.stream.Replicate(m, m.problem)
+	if err != nil {
+		return err
+	}
+	j, err := journal.Open(journal.Options{
+		Store:       file.Options{FS: m.bench.disk, Dir: "journal", SegmentBytes: 16 << 10, TailBytes: 2048, CacheBytes: 1, CheckpointBytes: 60_000},
+		RecentBytes: 4000,
+	})
+	if err != nil {
+		return err
+	}
+	x := machine{m.copy, m}
+	m.host, err = raft.Open(raft.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) raft.StateMachine { return x }, AllCurrent: func() bool { return true }})
+	if err != nil || len(m.host.Saved()) == 0 {
+		return err
+	}
+	_, err = m.host.Restart(groupName, x)
+	return err
+}
+
+// stop is kill -9, or a loss of power.
+func (m *member) stop(power bool) {
+	m.all.stops++
+	if power {
+		m.disk = m.disk.Crash(m.all.rng)
+	} else {
+		m.disk = m.disk.Kill()
+	}
+	m.bench.watch = func(*core.Msg) {}
+	m.bench.stop()
+	m.host, m.batch, m.faulty, m.broken = nil, nil, false, false
+	for i := range m.all.servers {
+		m.all.links[m.n][i], m.all.links[i][m.n] = nil, nil
+	}
+}
+
+// hear notes what clients are told.
+func (m *member) hear(x *core.Msg) {
+	all := m.all
+	if t, ok := consumer.ParseAck(x.Reply); ok {
+		if all.done[t.Stream] {
+			all.err = fmt.Errorf("message %d is delivered again, after its acknowledgement was confirmed", t.Stream)
+		}
+		all.delivered[t.Stream] = string(x.Reply)
+		return
+	}
+	what, n := "", 0
+	if _, err := fmt.Sscanf(strings.ReplaceAll(string(x.Subject), ".", " "), "_INBOX %s", &what); err != nil {
+		return
+	}
+	if _, err := fmt.Sscanf(what[1:], "%d", &n); err != nil {
+		return // a status
+	}
+	if what[0] == 'a' {
+		all.done[uint64(n)] = true
+		return
+	}
+	var a struct {
+		Seq   uint64
+		Error *api.Error
+	}
+	if err := json.Unmarshal(x.Payload(), &a); err == nil && a.Error != nil && m.faulty {
+		return
+	} else if err != nil || a.Error != nil {
+		all.err = fmt.Errorf("message %d is answered with %q", n, x.Payload())
+		return
+	}
+	if before := all.stored[all.sent[n]]; before != 0 && before != a.Seq {
+		all.err = fmt.Errorf("message %d was stored as %d, and now as %d", n, before, a.Seq)
+	}
+	all.stored[all.sent[n]] = a.Seq
+}
+
+// work has the clients do something with a leader, and consumers deliver.
+func (m *member) work() {
+	all, b := m.all, m.bench
+	a := action{do: func(*bench) {}}
+	switch k := all.rng.IntN(10); {
+	case all.calm:
+	case k < 6:
+		n := len(all.sent)
+		if n > 0 && all.rng.IntN(4) == 0 { // nobody has answered, or another one asks again
+			n = all.rng.IntN(n)
+		} else {
+			all.sent = append(all.sent, fmt.Sprint("text ", n))
+		}
+		a.do = func(b *bench) { all.publish(b, n) }
+	case k < 8:
+		a.do = func(b *bench) {
+			b.publish(api.Prefix+api.PullPrefix+"S.EACH", "_INBOX.m", "", `{"batch":5,"no_wait":true}`)
+		}
+	default:
+		for seq, reply := range all.delivered {
+			if !all.done[seq] {
+				a.do = func(b *bench) { b.publish(reply, fmt.Sprint("_INBOX.a", seq), "", "+ACK") }
+				break
+			}
+		}
+	}
+	b.turn(a)
+	b.deliver()
+	b.stream.commitDeliveries()
+	b.stream.publisher.EndBatch()
+}
+
+// publish sends message n of the clients, with its number as id.
+func (all *members) publish(b *bench, n int) {
+	b.publish(fmt.Sprint("s.", n%5), fmt.Sprint("_INBOX.p", n), fmt.Sprintf("%s\r\nNats-Msg-Id: %d\r\n\r\n", api.HeaderVersion, n), all.sent[n])
+}
+
+// addConsumer makes the consumer of the clients, if there is none.
+func (m *member) addConsumer() error {
+	s := m.bench.stream
+	cfg := &api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, AckWait: 200 * time.Millisecond, MaxDeliver: -1}
+	if s.Consumer("EACH") != nil || s.WhyOffline("EACH") != "" {
+		return nil
+	}
+	if err := cfg.Prepare(&api.ConsumerEnv{Stream: s.Config()}, false); err != nil {
+		return err
+	}
+	_, err := s.AddConsumer("EACH", cfg)
+	return err
+}
+
+func (all *members) step() error {
+	m := all.servers[all.rng.IntN(3)]
+	if m.host == nil {
+		if all.calm || all.rng.IntN(100) == 0 {
+			return m.start()
+		}
+		return nil
+	}
+	g := m.host.Group(groupName)
+	var err error
+	switch k := all.rng.IntN(1000); {
+	case k < 40:
+		<-time.After(10 * time.Millisecond)
+		m.host.Tick()
+	case k < 700:
+		from := all.rng.IntN(3)
+		if q := all.links[from][m.n]; len(q) > 0 {
+			all.links[from][m.n] = q[1:]
+			err = m.host.Receive(all.servers[from].name, q[0])
+		}
+	case k < 850:
+		if b := m.batch; b != nil {
+			m.batch = nil
+			m.host.Written(b, b.Write())
+		}
+	case k < 910:
+		if g != nil && g.Leads() && m.copy.stream.isLeading() && (!m.broken || !m.copy.stream.isStuck()) {
+			if err = m.addConsumer(); err == nil {
+				m.work()
+			}
+		}
+	case k < 925: // the log forgets what is in the store
+		if g != nil {
+			mark := m.copy.Mark()
+			if err = m.copy.Save(&mark); err == nil {
+				err = g.Synced(mark.Index)
+			}
+		}
+	case k < 930 && !all.calm:
+		all.trouble(m)
+		return nil
+	}
+	if b := m.host.Work(); b != nil {
+		m.batch = b
+	}
+	if m.problem(errors.Join(err, m.host.Err())); m.broken && (err != nil || m.host.Err() != nil || all.rng.IntN(30) == 0) {
+		m.stop(all.rng.IntN(2) == 0)
+	}
+	return all.err
+}
+
+func (all *members) trouble(m *member) {
+	switch k := all.rng.IntN(30); {
+	case k == 0:
+		m.stop(false)
+	case k == 1:
+		m.stop(true)
+	case k < 6:
+		to := all.rng.IntN(3)
+		all.cut[m.n][to] = !all.cut[m.n][to]
+		all.cut[to][m.n] = all.cut[m.n][to]
+	case k < 9:
+		all.cut = [3][3]bool{}
+	case k == 9:
+		if g := m.host.Group(groupName); g != nil {
+			_ = g.TransferLeadership("") // where nobody can take over it goes on
+		}
+	case k < 13:
+		m.failDisk()
+	}
+}
+
+// settled reports whether all copies are there and have the same.
+func (all *members) settled() bool {
+	var leader *Stream
+	for _, m := range all.servers {
+		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.hasUncommitted() {
+			return false
+		}
+		if m.copy.stream.isLeading() && m.host.Group(groupName).Leads() {
+			leader = m.bench.stream
+		}
+	}
+	return leader != nil && !slices.ContainsFunc(all.servers[:], func(m *member) bool { return m.copy.Applied() < leader.index })
+}
+
+// String shows where everybody is.
+func (all *members) String() string {
+	var b strings.Builder
+	for _, m := range all.servers {
+		if m.host == nil || m.host.Group(groupName) == nil {
+			fmt.Fprintf(&b, "\n%s has no copy", m.name)
+			continue
+		}
+		g, s := m.host.Group(groupName), m.bench.stream
+		fmt.Fprintf(&b, "\n%s: leader %q, copy leads %v, members %v; applied %d, turn %d, agreed %d, %d wait, changed %v, must %v, %d notes",
+			m.name, g.Leader(), m.copy.stream.isLeading(), g.Members(), m.copy.Applied(), s.index, s.committed, len(s.waiting), s.changed, s.must, len(s.notes))
+	}
+	return b.String()
+}
+
+// contents lists what a copy has.
+func (m *member) contents() (list []string) {
+	s := m.bench.stream
+	var r store.Record
+	for seq := uint64(1); ; seq = r.Seq + 1 {
+		if _, err := s.Messages.Next(nil, seq, &r); err != nil {
+			break
+		}
+		list = append(list, fmt.Sprintf("%d %s %q %s", r.Seq, r.Subject, r.Header, r.Payload))
+	}
+	return append(list, fmt.Sprintf("%d ids, the last one %s", len(s.dedupe.Rows()), s.dedupe.Last))
+}
+
+// run runs one history: trouble begins when there are three copies.
+func (all *members) run(steps int) error {
+	for i := range all.servers {
+		all.servers[i] = &member{all: all, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
+	}
+	for _, m := range all.servers {
+		if err := m.start(); err != nil {
+			return err
+		}
+	}
+	first := all.servers[0]
+	if _, err := first.host.Bootstrap(groupName, machine{first.copy, first}); err != nil {
+		return err
+	}
+	for n := 0; n < steps || !all.settled(); n++ {
+		switch {
+		case n == steps:
+			all.calm, all.cut = true, [3][3]bool{}
+			all.mendDisks()
+		case n > steps+500_000:
+			return fmt.Errorf("it does not settle:%s", all)
+		case all.calm && n < steps && all.settled():
+			all.calm = false
+		}
+		if n%50 == 0 {
+			all.wantAll()
+		}
+		if err := all.step(); err != nil {
+			return fmt.Errorf("step %d: %w", n, err)
+		}
+	}
+	all.mendDisks()
+	return all.judge()
+}
+
+// wantAll tells the copies that each server is to have one, as the list of streams does.
+func (all *members) wantAll() {
+	for _, m := range all.servers {
+		if m.host != nil && m.host.Group(groupName) != nil {
+			m.host.Group(groupName).Want([]string{"N1", "N2", "N3"})
+		}
+	}
+}
+
+func (all *members) mendDisks() {
+	for _, m := range all.servers {
+		m.bench.disk.SetHook(nil)
+	}
+}
+
+// judge looks whether all copies are the same, and have what was acknowledged.
+func (all *members) judge() error {
+	want := all.servers[0].contents()
+	for _, m := range all.servers[1:] {
+		if got := m.contents(); !slices.Equal(got, want) {
+			return fmt.Errorf("%s has\n%s\nand N1\n%s", m.name, strings.Join(got, "\n"), strings.Join(want, "\n"))
+		}
+	}
+	for text, seq := range all.stored {
+		var r store.Record
+		if err := all.servers[0].bench.stream.Messages.Load(seq, &r); err != nil || string(r.Payload) != text {
+			return fmt.Errorf("%q was stored as %d, which is %q now: %v", text, seq, r.Payload, err)
+		}
+	}
+	return nil
+}
+
+// Three servers with a stream are killed, lose their power, have disks that fail and cannot hear each other.
+// What its clients were told stays true: messages are stored once and under their sequences, and those
+// whose acknowledgement was confirmed do not come again. All copies are the same in the end.
+// [JC-44] [JC-80] [JC-97]
+func TestStreamWithCopies(t *testing.T) {
+	from, to := testutil.Seeds(10)
+	var stored, done, installed, leaders, stops int
+	for seed := from; seed < to; seed++ {
+		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
+		synctest.Test(t, func(t *testing.T) {
+			all := newMembers(t, seed)
+			defer all.stopAll()
+			if err := all.run(20_000); err != nil {
+				t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+			}
+			stored, done, installed = stored+len(all.stored), done+len(all.done), installed+all.installed
+			leaders, stops = leaders+all.leaders, stops+all.stops
+		})
+	}
+	t.Logf("seeds %d to %d: %d messages stored, %d acknowledgements confirmed, %d leaders, %d stops, %d states installed", from, to-1, stored, done, leaders, stops, installed)
+}

@@ -1,0 +1,212 @@
+package stream
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/internal/source"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// StartSources starts and stops mirroring and sourcing to match the configuration.
+func (s *Stream) StartSources() {
+	c := s.Config()
+	if c.Mirror == nil && len(c.Sources) == 0 && s.sourceCount.Load() == 0 {
+		return
+	}
+	s.logFailure(s.Call(s.syncSources))
+}
+
+// syncSources keeps the origins that stay, ends others and begins new ones.
+func (s *Stream) syncSources() {
+	c := s.Config()
+	old := s.sources
+	s.sources = nil
+	keep := func(cfg *api.StreamSource, mirror bool) {
+		for i, src := range old {
+			if src != nil && src.IsMirror() == mirror && reflect.DeepEqual(src.Config(), cfg) {
+				s.sources, old[i] = append(s.sources, src), nil
+				return
+			}
+		}
+		src, err := source.New(s, &s.sourceEnv, cfg, mirror, s.lastTime)
+		if err != nil {
+			s.Env.Log.Errorf("JetStream stream '%s > %s' cannot copy from %q: %v", s.Env.Account.Name(), s.Name, cfg.Name, err)
+			return
+		}
+		s.sources = append(s.sources, src)
+		src.Begin()
+	}
+	if c.Mirror != nil {
+		keep(c.Mirror, true)
+	}
+	for _, cfg := range c.Sources {
+		keep(cfg, false)
+	}
+	for _, src := range old {
+		if src != nil {
+			src.Stop() // after the new ones have begun, so interest never lapses
+		}
+	}
+	s.sourceCount.Store(int64(len(s.sources)))
+}
+
+// ForgetSources records the origins that next drops, before it takes effect, so that their
+// consumers are deleted even if the server is killed in between.
+func (s *Stream) ForgetSources(next *api.StreamConfig) error {
+	if s.sourceCount.Load() == 0 {
+		return nil
+	}
+	return s.Inspect(func() {
+		for _, src := range s.sources {
+			stays := func(cfg *api.StreamSource) bool { return reflect.DeepEqual(src.Config(), cfg) }
+			if !stays(next.Mirror) && !slices.ContainsFunc(next.Sources, stays) {
+				src.Remember()
+			}
+		}
+	})
+}
+
+// StopSources permanently stops all mirroring and sourcing.
+func (s *Stream) StopSources() {
+	if s.sourceCount.Load() == 0 {
+		return
+	}
+	s.logFailure(s.Call(func() {
+		for _, src := range s.sources {
+			src.Stop()
+		}
+		s.sources = nil
+	}))
+}
+
+// DescribeSources fills in the progress of the mirror or the sources.
+func (s *Stream) DescribeSources(info *api.StreamInfo) {
+	if s.sourceCount.Load() == 0 {
+		return
+	}
+	s.logFailure(s.Inspect(func() {
+		for _, src := range s.sources {
+			if src.IsMirror() {
+				info.Mirror = src.Info()
+			} else {
+				info.Sources = append(info.Sources, src.Info())
+			}
+		}
+	}))
+}
+
+func (s *Stream) isDuplicate(id []byte) bool {
+	_, dup := s.findDuplicate(id)
+	return dup
+}
+
+// admitsSourced applies the TTL and rollup headers of a mirrored or sourced message, where this stream
+// allows them, and reports whether there is room for it. [J-28] [J-97]
+func (s *Stream) admitsSourced(p *publication) bool {
+	c := s.Config()
+	p.headers.Parse(p.header)
+	if p.headers.TTL != nil && c.AllowMsgTTL {
+		p.ttl, _ = headers.ParseTTL(p.headers.TTL)
+	}
+	checkRollup(p, c) // where rollups are not allowed, it is an ordinary message
+	if s.failed.Load() != nil || c.Sealed || tooLarge(p, c) {
+		return false
+	}
+	return s.checkRoom(p) == nil
+}
+
+// appendSourced appends the mirrored or sourced message queued last, and reports whether the store
+// accepted it.
+func (s *Stream) appendSourced() bool {
+	s.appendAccepted()
+	return s.recs[len(s.recs)-1].Err == nil
+}
+
+// storeWaitingSourced stores mirrored and sourced messages that were waiting for room.
+func (s *Stream) storeWaitingSourced() {
+	for _, src := range s.sources {
+		src.StoreWaiting()
+	}
+}
+
+// StoreMirrored implements origin.Stream: it stores a message under the origin's
+// sequence and time. [J-92]
+func (s *Stream) StoreMirrored(m store.Record) bool {
+	p := publication{subject: m.Subject, header: m.Header, payload: m.Payload, sourced: true}
+	if !s.admitsSourced(&p) {
+		return false
+	}
+	s.must = true
+	s.recs = append(s.recs, store.Record{
+		Seq: m.Seq, Time: m.Time, TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
+	})
+	s.owners = append(s.owners, owner{})
+	if !s.appendSourced() {
+		return false
+	}
+	s.TraceMessage(events.Mirror, &s.recs[len(s.recs)-1], "", 0)
+	return true
+}
+
+// StoreSourced implements origin.Stream: it stores a message as this stream's own. [J-93]
+func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte) bool {
+	p := publication{subject: bytes.Clone(s.transformSubject(subj)), header: header, payload: payload, sourced: true}
+	if !s.admitsSourced(&p) {
+		return false
+	}
+	accepted := true
+	switch {
+	case p.headers.MsgID != nil && s.dedupe.Window > 0 && s.isDuplicate(p.headers.MsgID):
+		accepted = false
+	case s.Config().AllowMsgCounter:
+		if accepted = s.countSource(from, &p); accepted {
+			s.accept(&p)
+		}
+	case s.nobodyWants(p.subject):
+		s.skip(&p)
+		accepted = false
+	default:
+		s.accept(&p)
+	}
+	if accepted {
+		if !s.appendSourced() {
+			return false
+		}
+		s.TraceMessage(events.Source, &s.recs[len(s.recs)-1], "", 0)
+	}
+	return true
+}
+
+// Skip implements origin.Stream.
+func (s *Stream) Skip(seq uint64) {
+	s.must = true
+	s.skipTo(seq + 1)
+	s.last = seq
+}
+
+// RemoveState implements origin.Stream.
+func (s *Stream) RemoveState(name string) { s.forgetState(name) }
+
+// RequireCommit implements origin.Stream.
+func (s *Stream) RequireCommit() { s.must = true }
+
+// AfterTurn implements origin.Stream.
+func (s *Stream) AfterTurn(fn func(err error)) { s.effects = append(s.effects, effect{fn: fn}) }
+
+// ReceiveFrom implements origin.Stream.
+func (s *Stream) ReceiveFrom(src *source.Source, attempt string, answer bool, shown []byte, m *core.Msg) bool {
+	return s.inbox.push(item{
+		kind: itemSource, source: src, attempt: attempt, answer: answer, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
+	})
+}
+
+// ResponseFor implements origin.Stream.
+func (s *Stream) ResponseFor(name string) ([]*core.Subscription, error) {
+	return s.Env.Host.ServeDirect(s, name)
+}

@@ -1,0 +1,360 @@
+package jetstream
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// request is an API call on its way to a worker.
+type request struct {
+	engine     *Engine
+	core       *core.Account // the caller's, nil until it is in use
+	owner      string        // the same by name, of a call that came by a link
+	account    *account      // nil if the account has no JetStream
+	subject    string
+	tokens     []string // after $JS.API.
+	reply      string
+	header     []byte
+	payload    []byte
+	info       json.RawMessage // the caller's client info
+	publish    *core.Publisher // the worker's
+	quiet      bool            // a success is not audited
+	after      func()          // runs after a successful reply, nil for none
+	endpoint   *endpoint       // the matching entry of calls
+	responded  bool            // the answer is on its way
+	direct     bool            // the caller is connected to this server
+	watch      bool            // it came by an import on this server, and is not watched yet
+	held       bool            // it has already waited for a leader
+	forwarding                 // set if another server forwarded it
+
+	responseHeader []byte        // of a success, nil for none
+	written        core.Position // of the stream that the call has changed, zero for none
+}
+
+// response is the response to a call. All responses share the fields of api.Response.
+type response interface{ Head() *api.Response }
+
+// endpoint is one call of the API.
+type endpoint struct {
+	pattern string // after $JS.API.
+	system  bool   // of the system account
+	typ     string // middle part of the answer's type
+	make    func() response
+	run     func(r *request, resp response) *api.Error
+}
+
+// newEndpoint builds a call from a handler with its own response type.
+func newEndpoint[T any, P interface {
+	*T
+	response
+}](pattern, typ string, run func(r *request, a P) *api.Error) endpoint {
+	return endpoint{
+		pattern, false, typ, func() response { return P(new(T)) },
+		func(r *request, resp response) *api.Error { return run(r, resp.(P)) },
+	}
+}
+
+// endpoints lists the API's calls; any other subject gets no reply. [J-1] [jetstream-api.md 2]
+var endpoints = []endpoint{
+	newEndpoint("INFO", "account_info", accountInfo),
+	newEndpoint("STREAM.CREATE.*", "stream_create", createStream),
+	newEndpoint("STREAM.UPDATE.*", "stream_update", updateStream),
+	newEndpoint("STREAM.NAMES", "stream_names", streamNames),
+	newEndpoint("STREAM.LIST", "stream_list", streamList),
+	newEndpoint("STREAM.INFO.*", "stream_info", streamInfo),
+	newEndpoint("STREAM.DELETE.*", "stream_delete", deleteStream),
+	newEndpoint("STREAM.PURGE.*", "stream_purge", purgeStream),
+	newEndpoint("STREAM.MSG.GET.*", "stream_msg_get", getMsg),
+	newEndpoint("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMsg),
+	newEndpoint("STREAM.SNAPSHOT.*", "stream_snapshot", snapshotStream),
+	newEndpoint("STREAM.RESTORE.*", "stream_restore", restoreStream),
+	newEndpoint("CONSUMER.CREATE.*", "consumer_create", createConsumer),
+	newEndpoint("CONSUMER.CREATE.*.*", "consumer_create", createConsumer),
+	newEndpoint("CONSUMER.CREATE.*.*.>", "consumer_create", createConsumer),
+	newEndpoint("CONSUMER.DURABLE.CREATE.*.*", "consumer_create", createConsumer),
+	newEndpoint("CONSUMER.NAMES.*", "consumer_names", consumerNames),
+	newEndpoint("CONSUMER.LIST.*", "consumer_list", consumerList),
+	newEndpoint("CONSUMER.INFO.*.*", "consumer_info", consumerInfo),
+	newEndpoint("CONSUMER.DELETE.*.*", "consumer_delete", deleteConsumer),
+	newEndpoint("CONSUMER.PAUSE.*.*", "consumer_pause", pauseConsumer),
+	newEndpoint("CONSUMER.UNPIN.*.*", "consumer_unpin", unpinConsumer),
+	newEndpoint("CONSUMER.RESET.*.*", "consumer_reset", resetConsumer),
+	newEndpoint("STREAM.LEADER.STEPDOWN.*", "stream_leader_stepdown", stepDown),
+	newEndpoint("CONSUMER.LEADER.STEPDOWN.*.*", "consumer_leader_stepdown", stepDown),
+	newEndpoint("STREAM.PEER.REMOVE.*", "stream_remove_peer", removePeer),
+	newEndpoint("STREAM.PEER.EVACUATE.*", "stream_evacuate_peer", removePeer),
+	newEndpoint("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove),
+	newSystemEndpoint(newEndpoint("META.LEADER.STEPDOWN", "meta_leader_stepdown", stepDownMeta)),
+	newSystemEndpoint(newEndpoint("SERVER.REMOVE", "meta_server_remove", removeServer)),
+	newSystemEndpoint(newEndpoint("SERVER.ADMIT", "meta_server_admit", admitServer)),
+	newSystemEndpoint(newEndpoint("SERVER.EVACUATE", "meta_server_evacuate", evacuateServer)),
+	newSystemEndpoint(newEndpoint("ACCOUNT.PURGE.*", "account_purge", purgeAccount)),
+	newSystemEndpoint(newEndpoint("ACCOUNT.STREAM.MOVE.*.*", "stream_update", moveStream)),
+	newSystemEndpoint(newEndpoint("ACCOUNT.STREAM.CANCEL_MOVE.*.*", "stream_cancel_move", cancelMove)),
+}
+
+// newSystemEndpoint restricts a call to the system account; other accounts get no reply. [JC-62]
+func newSystemEndpoint(c endpoint) endpoint {
+	c.system = true
+	return c
+}
+
+// subscribe serves the API.
+func (e *Engine) subscribe() error {
+	sub, err := e.system.Handle(api.Prefix+">", "", e.receive)
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.subs = append(e.subs, handled{e.system, sub})
+	return nil
+}
+
+// ignoreRequest accepts and discards requests under $JS.API, so that unknown calls do not get "no
+// responders". Pulls and direct gets are exempt. So are trace-only requests, which do not reach the
+// API in the system account. [J-1] [T-43]
+func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	if m.Trace != nil && m.Trace.Only() {
+		return false
+	}
+	rest := string(m.Subject[min(len(api.Prefix), len(m.Subject)):])
+	return !strings.HasPrefix(rest, api.PullPrefix) && !strings.HasPrefix(rest, api.DirectPrefix)
+}
+
+// receive is the handler of all API calls. It runs on the publisher's goroutine.
+func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	rest := string(m.Subject[len(api.Prefix):])
+	if strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix) {
+		return false
+	}
+	r := &request{
+		engine: e, subject: string(m.Subject), tokens: strings.Split(rest, "."), reply: string(m.Reply),
+		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
+	}
+	from, imported := p.Requester(m)
+	r.core, r.direct, r.watch = from, !m.From.IsLink(), imported && m.Trace == nil
+	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
+		r.info = bytes.Clone(info)
+		if !imported {
+			r.core, r.owner = nil, api.ReadCaller(r.info).Account
+		}
+	}
+	if r.core == nil && r.owner == "" {
+		return true
+	}
+	return e.enqueue(p, rpc.CallerOf(p, m), r)
+}
+
+// identify resolves the caller's account and the tenant that the call is about, and reports whether the
+// account exists.
+func (r *request) identify() bool {
+	e := r.engine
+	if r.core == nil {
+		if r.core = e.findAccount(r.owner); r.core == nil {
+			return false
+		}
+	}
+	if r.core != e.system {
+		r.account = e.account(r.core.Name())
+	} else if r.namesAccount() && e.findAccount(r.tokens[3]) != nil {
+		r.account = e.account(r.tokens[3])
+	}
+	return true
+}
+
+// namesAccount reports whether the call is one of the system account about another account's stream.
+func (r *request) namesAccount() bool { return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM" }
+
+// findAccount returns an account, nil if there is none. It may not have been used on this server before.
+func (e *Engine) findAccount(name string) *core.Account {
+	if e.opts.Use != nil && e.account(name) == nil {
+		e.opts.Use(name)
+	}
+	return e.broker.LookupAccount(name)
+}
+
+// serveRequests works on API calls.
+func (e *Engine) serveRequests() {
+	p := e.broker.NewPublisher(core.KindJetStream)
+	e.requests.Work(func(r *request) {
+		r.publish = p
+		r.handle()
+		p.EndBatch()
+		r.finish()
+	})
+}
+
+// handle serves the call. A panic fails this call only.
+func (r *request) handle() {
+	err := r.publish.Guard("JetStream API request", r.subject, r.serve)
+	if err != nil && r.endpoint != nil && !r.responded {
+		// The guard has logged the panic, and logs another one.
+		_ = r.publish.Guard("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
+	}
+}
+
+// serve looks up the call, runs it and replies. [J-7] [J-8]
+func (r *request) serve() {
+	c := r.findEndpoint()
+	if c == nil || !r.identify() {
+		return
+	}
+	r.endpoint = c
+	if c.system && (r.core != r.engine.system || r.engine.cluster.Load() == nil && c.typ != "account_purge") {
+		return
+	}
+	resp := c.make()
+	ours, err := r.claim()
+	if !ours {
+		return
+	}
+	if err == nil {
+		err = r.checkEndpoint(c)
+	}
+	if err == nil {
+		err = c.run(r, resp)
+	}
+	if !r.responded {
+		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && api.ChangesSubjects(c.typ) {
+			await(r.account.core) // or a caller that goes on to use them may meet "no responders"
+		}
+		r.respond(resp, err)
+	}
+	if err == nil && r.after != nil {
+		r.publish.EndBatch()
+		r.after()
+	}
+}
+
+// respond answers the call, and publishes it as an audit event.
+func (r *request) respond(resp response, err *api.Error) {
+	r.responded = true
+	typ, header := api.TypeOf(r.endpoint.typ), r.responseHeader
+	if err != nil {
+		header = nil
+		resp = r.endpoint.make()
+		resp.Head().Error = err
+		if l, ok := resp.(interface{ NoItems() }); ok {
+			l.NoItems()
+		}
+		if r.core == r.engine.system && r.endpoint.typ != "account_info" && !r.endpoint.system {
+			resp, typ = &api.SuccessResponse{Response: api.Response{Error: err}}, api.TypeOf("system")
+		}
+	}
+	resp.Head().Type = typ
+	r.count(err)
+	body, jsonErr := json.Marshal(resp)
+	if jsonErr != nil {
+		r.engine.log.Errorf("JetStream answer to %s: %v", r.subject, jsonErr)
+		return
+	}
+	if r.reply != "" {
+		intent := core.IntentAPIResponse
+		if r.core == r.engine.system {
+			intent = core.IntentOutput
+		}
+		r.publish.PublishAck(intent, r.written, r.engine.system, []byte(r.reply), header, body)
+	}
+	if err != nil || !r.quiet {
+		r.audit(body)
+	}
+}
+
+// findEndpoint looks the call up.
+func (r *request) findEndpoint() *endpoint {
+	name := r.subject[len(api.Prefix):]
+	for i := range endpoints {
+		if subject.Matches(name, endpoints[i].pattern) {
+			return &endpoints[i]
+		}
+	}
+	return nil
+}
+
+// checkEndpoint returns the error that rejects a call before it runs, or nil. A consumer create request
+// is checked for valid JSON first. [jetstream-api.md 1]
+func (r *request) checkEndpoint(c *endpoint) *api.Error {
+	if c.typ == "consumer_create" {
+		if err := r.decode(new(api.ConsumerRequest)); err != nil {
+			return err
+		}
+	}
+	if err := api.CheckLevel(protocol.HeaderValue(r.header, api.RequiredLevelHeader)); err != nil {
+		return err
+	}
+	switch {
+	case r.account != nil:
+	case !c.system:
+		return api.ErrNotEnabledForAccount
+	case r.namesAccount() && r.engine.findAccount(r.tokens[3]) == nil:
+		return api.ErrNoAccount
+	case r.namesAccount():
+		return api.ErrStreamNotFound
+	}
+	return nil
+}
+
+func (r *request) decode(into any) *api.Error {
+	return api.Decode(r.payload, into, r.engine.opts.Strict)
+}
+
+// decodeRequired is like decode, but an empty body is a bad request.
+func (r *request) decodeRequired(into any) *api.Error {
+	if api.Empty(r.payload) {
+		return api.ErrBadRequest
+	}
+	return r.decode(into)
+}
+
+func (r *request) decodeOptional(into any) *api.Error {
+	return api.DecodeOptional(r.payload, into, r.engine.opts.Strict)
+}
+
+// count counts the call.
+func (r *request) count(err *api.Error) {
+	r.engine.apiTotal.Add(1)
+	if acc := r.account; acc != nil {
+		acc.apiTotal.Add(1)
+	}
+	if err != nil {
+		r.engine.apiErrors.Add(1)
+		if acc := r.account; acc != nil {
+			acc.apiErrors.Add(1)
+		}
+	}
+}
+
+// stream finds the stream that the call names in its token i.
+func (r *request) stream(i int) (*stream.Stream, *api.Error) {
+	name := r.tokens[i]
+	if s := r.account.stream(name); s != nil {
+		return s, nil
+	}
+	if why := r.account.offlineReason(name); why != "" {
+		return nil, api.ErrStreamOfflineReason.With(why)
+	}
+	if a := r.account.assignment(name); a != nil && a.StreamConfig != nil { // it has just been closed, to begin or end its group
+		return nil, api.ErrClusterNotAvail
+	}
+	return nil, api.ErrStreamNotFound
+}
+
+// accountInfo answers $JS.API.INFO. [J-59]
+func accountInfo(r *request, resp *api.AccountInfoResponse) *api.Error {
+	acc := r.account
+	all, tiers := acc.usageByTier()
+	resp.AccountInfo = &api.AccountInfo{
+		Usage: all, Tiers: tiers, Domain: r.engine.opts.Domain,
+		API: api.Stats{Level: api.Level, Total: acc.apiTotal.Load(), Errors: acc.apiErrors.Load()},
+	}
+	return nil
+}

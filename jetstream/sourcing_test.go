@@ -1,0 +1,317 @@
+package jetstream
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// TestCopiesLoseNothing: an edge takes messages, a hub copies them, and between them
+// links die, disks are full, servers are killed and lose what was not synced, and people
+// meddle with the consumer. At each moment a message that was acknowledged is in one of the two
+// streams, or somebody has taken it from the copy; in the end the copy has had each
+// once, in order, and the edge has what its retention says. [J-27] [J-92] [J-93]
+func TestCopiesLoseNothing(t *testing.T) {
+	from, to := testutil.Seeds(36)
+	for seed := from; seed < to; seed++ {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPair(seed)
+			defer p.stop()
+			err := p.run()
+			if err != nil {
+				t.Fatalf("seed %d (%s): %v (MIDGE_CRASH_SEED=%d runs it alone)\nedge:\n%s\nhub:\n%s", seed, p, err, seed, p.edge.logged, p.hub.logged)
+			}
+		})
+	}
+}
+
+// pair is the edge and the hub.
+type pair struct {
+	rng               *rand.Rand
+	retention         string // of the edge's stream
+	mirror, narrow    bool   // the copy is a mirror; it refuses more than some messages
+	edge, hub         *bench
+	edgeDisk, hubDisk *vfs.Mem
+	edgeFull, hubFull atomic.Bool // there is no room for messages
+	far               *farInterest
+
+	asked int      // messages that were sent to the edge
+	sent  []string // what it has acknowledged, in order
+	taken []string // what was read from the copy and purged there
+	read  uint64   // the last sequence of the copy that was taken
+}
+
+func newPair(seed uint64) *pair {
+	return &pair{
+		rng: rand.New(rand.NewPCG(seed, 7)), retention: []string{"workqueue", "interest", "limits"}[seed%3],
+		mirror: seed/3%2 == 1, narrow: seed/6%2 == 1, edgeDisk: vfs.NewMem(), hubDisk: vfs.NewMem(),
+	}
+}
+
+func (p *pair) String() string {
+	return fmt.Sprintf("%s, mirror %v, narrow %v", p.retention, p.mirror, p.narrow)
+}
+
+func (p *pair) stop() {
+	if p.far != nil {
+		p.far.cut()
+	}
+	for _, b := range []*bench{p.edge, p.hub} {
+		if b != nil {
+			b.stop()
+		}
+	}
+}
+
+func (p *pair) run() error {
+	if err := errors.Join(p.startEdge(), p.startHub(), p.connect()); err != nil {
+		return err
+	}
+	if err := p.edge.createStream(streamConfig{"name": "FROM", "subjects": []string{"a"}, "retention": p.retention}); err != nil {
+		return err
+	}
+	if err := p.hub.createStream(p.copyConfig()); err != nil {
+		return err
+	}
+	<-time.After(time.Second) // an interest stream keeps what comes from now on
+	for range 40 {
+		if err := p.step(); err != nil {
+			return err
+		}
+	}
+	return p.settle()
+}
+
+func (p *pair) copyConfig() streamConfig {
+	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
+	c := streamConfig{"name": "COPY", "sources": []any{from}}
+	if p.mirror {
+		c = streamConfig{"name": "COPY", "mirror": from}
+	}
+	if p.narrow {
+		c["discard"], c["max_msgs"] = "new", 20
+	}
+	return c
+}
+
+func (p *pair) startEdge() (err error) {
+	p.edge, err = newBench(thatFills(p.edgeDisk, &p.edgeFull), func(o *Options) { o.Domain = "EDGE" })
+	return err
+}
+
+func (p *pair) startHub() (err error) {
+	p.far = &farInterest{subjects: map[string]int32{}}
+	p.hub, err = newBench(thatFills(p.hubDisk, &p.hubFull), func(o *Options) { o.Domain = "HUB" }, p.far)
+	return err
+}
+
+// thatFills returns the disk as one that has no room for messages while full says so.
+func thatFills(disk *vfs.Mem, full *atomic.Bool) vfs.FS {
+	return &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, file string) error {
+		if full.Load() && (op == vfs.OpWrite || op == vfs.OpCreate) && strings.Contains(file, ".seg") {
+			return vfs.ErrNoSpace
+		}
+		return nil
+	}}
+}
+
+func (p *pair) connect() error {
+	p.far.cut()
+	_, err := p.far.connect(p.edge, p.hub)
+	return err
+}
+
+// step returns one thing that happens.
+func (p *pair) step() error {
+	switch n := p.rng.IntN(21); {
+	case n < 9:
+		return p.publish(1 + p.rng.IntN(60))
+	case n < 11:
+		<-time.After(time.Duration(p.rng.IntN(4000)) * time.Millisecond)
+		return nil
+	case n < 13:
+		if p.far.wire != nil {
+			p.far.wire.die()
+		}
+		return p.publish(p.rng.IntN(30))
+	case n < 15:
+		return p.connect()
+	case n < 16:
+		p.far.cut()
+		return p.audit()
+	case n < 17:
+		return p.meddle()
+	case n < 18:
+		return p.take()
+	case n < 19:
+		return p.fillDisk()
+	case n < 20:
+		p.far.cut()
+		old := p.edge
+		p.edgeDisk = killOrCut(p.edgeDisk, p.rng)
+		old.stop()
+		return errors.Join(p.startEdge(), p.audit(), p.connect())
+	}
+	p.far.cut()
+	old := p.hub
+	p.hubDisk = killOrCut(p.hubDisk, p.rng)
+	old.stop()
+	return errors.Join(p.startHub(), p.audit(), p.connect())
+}
+
+// publish has the edge take n messages, as far as it has room for them.
+func (p *pair) publish(n int) error {
+	var list []*inboxOf
+	first := p.asked
+	for range n {
+		list = append(list, p.edge.ask("a", "", fmt.Append(nil, p.asked)))
+		p.asked++
+	}
+	for i, in := range list {
+		switch _, err := in.ack(); {
+		case err == nil:
+			p.sent = append(p.sent, fmt.Sprint(first+i))
+		case code(err) != 10023 || !p.edgeFull.Load():
+			return fmt.Errorf("message %d: %w", first+i, err)
+		}
+	}
+	return nil
+}
+
+// fillDisk has a side go on for a while without room on its disk.
+func (p *pair) fillDisk() error {
+	full := &p.hubFull
+	if p.rng.IntN(2) == 0 {
+		full = &p.edgeFull
+	}
+	full.Store(true)
+	err := p.publish(p.rng.IntN(60))
+	<-time.After(time.Duration(p.rng.IntN(10_000)) * time.Millisecond)
+	err = errors.Join(err, p.audit())
+	full.Store(false)
+	<-time.After(time.Second) // what found no room before is refused with the next commit
+	return err
+}
+
+// meddle resets the consumer of the copy, to wherever somebody thinks.
+func (p *pair) meddle() error {
+	var names struct{ Consumers []string }
+	if err := p.edge.call("CONSUMER.NAMES.FROM", nil, &names); err != nil {
+		return err
+	}
+	for _, name := range names.Consumers {
+		var body any
+		if p.rng.IntN(2) == 0 {
+			body = map[string]any{"seq": 1 + p.rng.IntN(len(p.sent)+1)}
+		}
+		if err := p.edge.call("CONSUMER.RESET.FROM."+name, body, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// take reads what the copy has, and purges it there.
+func (p *pair) take() error {
+	got, last := contents(p.hub, "COPY", p.read)
+	if len(got) == 0 {
+		return nil
+	}
+	p.taken, p.read = append(p.taken, got...), last
+	return p.hub.call("STREAM.PURGE.COPY", map[string]any{"seq": last + 1}, nil)
+}
+
+// contents returns the messages of a stream behind a sequence, and the last one's.
+func contents(b *bench, name string, behind uint64) (list []string, last uint64) {
+	s := b.engine.account("APP").stream(name)
+	var rec store.Record
+	for last = behind; ; {
+		seq, err := s.Messages.Next(nil, last+1, &rec)
+		if err != nil {
+			return list, last
+		}
+		list, last = append(list, string(rec.Payload)), seq
+	}
+}
+
+// audit looks whether anything is nowhere.
+func (p *pair) audit() error {
+	synctest.Wait()
+	kept, _ := contents(p.edge, "FROM", 0)
+	copied, _ := contents(p.hub, "COPY", p.read)
+	for _, id := range p.sent {
+		if !slices.Contains(kept, id) && !slices.Contains(copied, id) && !slices.Contains(p.taken, id) {
+			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the copy %d, taken were %d", id, len(p.sent), len(kept), len(copied), len(p.taken))
+		}
+	}
+	return nil
+}
+
+// settle lets both sides work in peace, and compares.
+func (p *pair) settle() error {
+	if err := p.connect(); err != nil {
+		return err
+	}
+	for range 600 {
+		<-time.After(time.Second)
+		if err := p.take(); err != nil {
+			return err
+		}
+		if len(p.taken) >= len(p.sent) {
+			break
+		}
+	}
+	if !slices.Equal(p.taken, p.sent) {
+		return fmt.Errorf("the copy has had %d messages, the edge took %d: %v", len(p.taken), len(p.sent), firstDifference(p.taken, p.sent))
+	}
+	<-time.After(5 * time.Second)
+	kept, _ := contents(p.edge, "FROM", 0)
+	if want := len(p.sent); p.retention == "limits" && len(kept) != want || p.retention != "limits" && len(kept) != 0 {
+		return fmt.Errorf("the edge keeps %d messages of %d", len(kept), want)
+	}
+	return nil
+}
+
+func firstDifference(got, want []string) string {
+	for i := range min(len(got), len(want)) {
+		if got[i] != want[i] {
+			return fmt.Sprintf("number %d is %s, not %s", i, got[i], want[i])
+		}
+	}
+	return "one ends before the other"
+}
+
+// A work queue with two copies and no worker is kept for the one that does not read. When
+// that has ended, what the other has leaves the queue, and what nobody has stays. [J-27]
+func TestQueueOfEndedCopy(t *testing.T) {
+	b := startBench(t, vfs.NewMem(), nil)
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"q.*"}, "retention": "workqueue"}))
+	must(t, b.createConsumer("S", map[string]any{"durable_name": "AWAY", "ack_policy": "flow_control", "deliver_subject": "nobody", "sourcing": true}))
+	must(t, b.createStream(streamConfig{"name": "COPY", "sources": []any{map[string]any{"name": "S", "filter_subject": "q.copied"}}}))
+	fill(t, b, "q.copied", "q.other", "q.copied")
+	for copied := false; !copied; {
+		info, err := b.streamInfo("COPY")
+		must(t, err)
+		consumers, err := b.streamInfo("S")
+		must(t, err)
+		copied = info.State.Messages == 2 && consumers.State.Consumers == 2
+	}
+	holds(t, b, "while one copy is away", 3, 1)
+	must(t, b.call("CONSUMER.DELETE.S.AWAY", nil, nil))
+	for left := uint64(3); left != 1; {
+		info, err := b.streamInfo("S")
+		must(t, err)
+		left = info.State.Messages
+	}
+	holds(t, b, "when it has ended", 1, 2)
+}
