@@ -39,12 +39,12 @@ bench: ## benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 # $(value RUN) keeps the $ at the end of a regular expression.
-bench-compare: build ## measure beside nats-server and update docs/performance.md; RUN (a regexp), ROUNDS (5) and SCALE (1) shorten it
-	peer=$$(.ci/peers | grep /nats-server-v) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/performance.md \
+bench-compare: build ## measure beside nats-server and update docs/reference/performance.md; RUN (a regexp), ROUNDS (5) and SCALE (1) shorten it
+	peer=$$(.ci/peers | grep /nats-server-v) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/reference/performance.md \
 		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
 
 pictures: build ## take the pictures of the README anew, with chromium
-	MIDGE_PICTURES=$(CURDIR)/docs MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/browser
+	MIDGE_PICTURES=$(CURDIR)/docs/images MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/browser
 
 planted: ## plant defects in replication, one at a time, and see that tests find them
 	MIDGE_PLANTED=1 $(GO) test -v -count 1 -timeout 30m ./test/planted

@@ -19,7 +19,7 @@ type demoFault struct {
 	stream        *jetstream.StreamConfig // instead of a client
 }
 
-// demoFaults are the faults that the demo can show, in the order of docs/faults.md.
+// demoFaults are the faults that the demo can show, in the order of docs/tutorial/faults.md.
 var demoFaults = []demoFault{
 	{
 		name: "denied", story: "The apprentice orders a hat, and nobody in the shop hears of it.",

@@ -27,9 +27,9 @@ func decisive(out string) string {
 	return regexp.MustCompile(`(cid:|Client )\d+`).ReplaceAllString(text, "${1}15")
 }
 
-// Each fault of docs/faults.md shows what is written there, and its page says why as well.
+// Each fault of docs/tutorial/faults.md shows what is written there, and its page says why as well.
 func TestFaultsDocument(t *testing.T) {
-	const doc = "../../docs/faults.md"
+	const doc = "../../docs/tutorial/faults.md"
 	text, err := os.ReadFile(doc)
 	if err != nil {
 		t.Fatal(err)

@@ -64,7 +64,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	}, nil)
 	d.sender.Close(demoTimeout)
 	if d.sender.Count(otlp.Sent) == 0 {
-		return withRemedy(fmt.Errorf("demo: %s", *d.trouble), "is a collector running there? docs/otel.md has one in two commands")
+		return withRemedy(fmt.Errorf("demo: %s", *d.trouble), "is a collector running there? docs/tutorial/otel.md has one in two commands")
 	}
 	fmt.Fprintf(p.stdout, "\nThe collector takes its spans: look for the trace %v\n", d.trace)
 	return nil

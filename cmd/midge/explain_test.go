@@ -14,11 +14,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// documentedServer is how docs/explain.md names the running server.
+// documentedServer is how docs/how-to/explain.md names the running server.
 const documentedServer = "nats://127.0.0.1:4222"
 
 // shop starts a server with a configuration, and the subscribers that
-// docs/explain.md speaks of. It returns the server's url.
+// docs/how-to/explain.md speaks of. It returns the server's url.
 func shop(t *testing.T, config string) string {
 	t.Helper()
 	o, _, err := conf.Load(config)
@@ -43,9 +43,9 @@ func shop(t *testing.T, config string) string {
 	return s.ClientURL()
 }
 
-// Every question of docs/explain.md is answered as it says there.
+// Every question of docs/how-to/explain.md is answered as it says there.
 func TestExplainDocument(t *testing.T) {
-	doc, err := filepath.Abs("../../docs/explain.md")
+	doc, err := filepath.Abs("../../docs/how-to/explain.md")
 	if err != nil {
 		t.Fatal(err)
 	}

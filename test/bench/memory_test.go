@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The memory that a server with file streams may use: docs/streams.md promises the
+// The memory that a server with file streams may use: docs/reference/streams.md promises the
 // same.
 const (
 	serverBytes   = 64 << 20 // whatever it holds

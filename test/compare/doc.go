@@ -9,5 +9,5 @@
 // the servers' own processor time, says more than rate. Processor time and memory are measured on
 // Linux only. The program does not check that every message arrives intact: tests do that.
 //
-// With -page it also updates the table of docs/performance.md, which is what make bench-compare does.
+// With -page it also updates the table of docs/reference/performance.md, which is what make bench-compare does.
 package main

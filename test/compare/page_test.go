@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const performancePage = "../../docs/performance.md"
+const performancePage = "../../docs/reference/performance.md"
 
 var samplePage = markdown(`# Before
 

@@ -63,9 +63,9 @@ func TestNothingLost(t *testing.T) {
 	}
 }
 
-// The example in docs/drops.md is what a server answers.
+// The example in docs/reference/drops.md is what a server answers.
 func TestDocument(t *testing.T) {
-	text, err := os.ReadFile("../../docs/drops.md")
+	text, err := os.ReadFile("../../docs/reference/drops.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func Missing(t testing.TB, what string) {
 	if os.Getenv("MIDGE_REQUIRE_TOOLS") != "" {
 		t.Fatalf("%s is missing, and MIDGE_REQUIRE_TOOLS is set", what)
 	}
-	t.Skipf("SKIPPED: %s is missing; docs/contributing.md says how to get it", what)
+	t.Skipf("SKIPPED: %s is missing; docs/design/contributing.md says how to get it", what)
 }
 
 // needTool skips a test under make test, which does the same whatever is installed. internal/dev/testsum

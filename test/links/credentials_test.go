@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// rotation is the procedure of docs/credentials.md: what servers accept, and what their URLs have.
+// rotation is the procedure of docs/how-to/credentials.md: what servers accept, and what their URLs have.
 var rotation = []struct{ accepted, presented string }{
 	{`user: u, password: old`, "old"},
 	{`users: [{user: u, password: old}, {user: u, password: new}]`, "old"},

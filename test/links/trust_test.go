@@ -120,7 +120,7 @@ func TestTrustedDialedLinksStay(t *testing.T) {
 	}
 }
 
-// The authority of a cluster is replaced as docs/credentials.md says, and routes that gossip has
+// The authority of a cluster is replaced as docs/how-to/credentials.md says, and routes that gossip has
 // made return too.
 func TestReplaceClusterAuthority(t *testing.T) {
 	old, next := harness.NewAuthority(t), harness.NewAuthority(t)

@@ -15,7 +15,7 @@ import (
 
 // fault is one that midge has had, and a seed with which the first round of test/operations finds it.
 type fault struct {
-	what  string // in words, as docs/replication.md has it
+	what  string // in words, as docs/design/replication.md has it
 	edits []edit // take its fix back
 	seed  int
 	draws string // a regular expression for the steps of the seed that matter
@@ -74,7 +74,7 @@ var faults = []fault{
 
 // The table still fits the code and the documentation.
 func TestFaultsFitTheCode(t *testing.T) {
-	page := read(t, filepath.Join(root, "docs", "replication.md"))
+	page := read(t, filepath.Join(root, "docs", "design", "replication.md"))
 	for _, f := range faults {
 		for _, e := range f.edits {
 			if n := strings.Count(read(t, filepath.Join(root, e.file)), e.old); n != 1 {
@@ -82,7 +82,7 @@ func TestFaultsFitTheCode(t *testing.T) {
 			}
 		}
 		if row := fmt.Sprintf("| %s | %d |", f.what, f.seed); !strings.Contains(page, row) {
-			t.Errorf("docs/replication.md lacks the row\n%s", row)
+			t.Errorf("docs/design/replication.md lacks the row\n%s", row)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package planted_test shows that the tests of replication notice when it is broken. Each
-// invariant of docs/replication.md has defects that are planted in the real code, by the go
+// invariant of docs/design/replication.md has defects that are planted in the real code, by the go
 // command's -overlay, so that no file changes.
 package planted_test
 
@@ -15,13 +15,13 @@ import (
 	"testing"
 )
 
-// invariants is how many docs/replication.md has.
+// invariants is how many docs/design/replication.md has.
 const invariants = 14
 
 // defect is a change of the code that breaks an invariant, and the test that has to notice.
 type defect struct {
 	invariant int
-	what      string // in words, as docs/replication.md has it
+	what      string // in words, as docs/design/replication.md has it
 	file      string // from the root of the repository
 	old, new  string // code; old occurs once in the file
 	pkg, test string // the test runs the code in its own process: a binary that it builds has no defect
@@ -49,7 +49,7 @@ func TestTableFitsTheCode(t *testing.T) {
 			t.Errorf("invariant %d has no defect", n)
 		}
 	}
-	page := read(t, filepath.Join(root, "docs", "replication.md"))
+	page := read(t, filepath.Join(root, "docs", "design", "replication.md"))
 	for _, d := range defects {
 		if n := strings.Count(read(t, filepath.Join(root, d.file)), d.old); n != 1 {
 			t.Errorf("invariant %d: %s has %q %d times, want once", d.invariant, d.file, d.old, n)
@@ -62,7 +62,7 @@ func TestTableFitsTheCode(t *testing.T) {
 			t.Errorf("invariant %d: %s has no %s", d.invariant, d.pkg, d.test)
 		}
 		if row := fmt.Sprintf("| %d | %s | `%s` | `%s` |", d.invariant, d.what, d.pkg, d.test); !strings.Contains(page, row) {
-			t.Errorf("docs/replication.md lacks the row\n%s", row)
+			t.Errorf("docs/design/replication.md lacks the row\n%s", row)
 		}
 	}
 }

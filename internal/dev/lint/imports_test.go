@@ -46,7 +46,7 @@ type layer struct {
 	never    []string
 }
 
-// graph is the package graph of docs/architecture.md, from the bottom up. A
+// graph is the package graph of docs/design/architecture.md, from the bottom up. A
 // package that is not in it fails the test: give it its place. So does what is
 // allowed and not made use of.
 var graph = []layer{

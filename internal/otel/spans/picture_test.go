@@ -15,15 +15,15 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the picture of docs/otel.md anew")
+var rewrite = flag.Bool("rewrite", false, "write the picture of docs/tutorial/otel.md anew")
 
 // pictured is the recorded trace that the documentation shows: two clusters, a
 // leafnode and its stream.
 const pictured = "000000000000000000004bf92f3577b7"
 
-// The picture in docs/otel.md shows the spans that are made today.
+// The picture in docs/tutorial/otel.md shows the spans that are made today.
 func TestPictureIsCurrent(t *testing.T) {
-	const file = "../../../docs/otel.svg"
+	const file = "../../../docs/images/otel.svg"
 	var id trace.TraceID
 	var list []*trace.Message
 	for id, list = range load(t, "captured.jsonl", 7) {

@@ -12,7 +12,7 @@ import (
 
 // Each reason has a name of its own, fit for a metric's label, and a row in the manual.
 func TestNames(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/drops.md")
+	manual, err := os.ReadFile("../../../docs/reference/drops.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("reason %d is called %q", r, name)
 		}
 		if !strings.Contains(string(manual), "\n| `"+name+"` |") {
-			t.Errorf("docs/drops.md does not explain %s", name)
+			t.Errorf("docs/reference/drops.md does not explain %s", name)
 		}
 		if Explain(name) == "" {
 			t.Errorf("nothing explains %s to people", name)

@@ -78,7 +78,7 @@ func pageOf(t *testing.T, r *Report) (page, text string) {
 
 // The picture in the documentation is that of a recorded demo.
 func TestPictureIsCurrent(t *testing.T) {
-	const file = "../../../docs/trace.svg"
+	const file = "../../../docs/images/trace.svg"
 	data, err := os.ReadFile("testdata/demo.json")
 	if err != nil {
 		t.Fatal(err)
