@@ -336,7 +336,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 	}
 	if failed != nil {
 		if err := acc.assign(s, old); err != nil {
-			acc.engine.log.Warnf("JetStream stream '%s > %s' differs from its entry in the list of streams: %v", acc.name, s.Name, err)
+			acc.engine.log.Warnf("JetStream stream '%s > %s' differs from its assignment: %v", acc.name, s.Name, err)
 		}
 		if err := s.Save(old); acc.replica(s) == nil && err != nil {
 			return api.ErrStreamUpdate.With(err)

@@ -127,7 +127,7 @@ func (ce *clusterEngine) leaveServers() {
 	ce.engine.broker.SetStreams(nil)
 	ce.reconciler.Stop()
 	if err := ce.node.Close(); err != nil {
-		ce.engine.log.Errorf("JetStream: close the list of streams: %v", err)
+		ce.engine.log.Errorf("JetStream: close the meta store: %v", err)
 	}
 	close(ce.stop)
 	ce.rpc.Close()
@@ -223,7 +223,7 @@ const maintenanceInterval = time.Second
 // startMaintenance starts the background work, once the streams on disk are open.
 func (ce *clusterEngine) startMaintenance() {
 	ce.reconciler.Start()
-	ce.workers.Go("jetstream cluster upkeep", ce.maintain)
+	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
 	ce.engine.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.offerStreams) })
 	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
 	ce.engine.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })

@@ -112,7 +112,7 @@ func (ce *clusterEngine) holdRequest(r *request, since time.Time, find func() (s
 	}
 	ce.heldRequests.Add(1)
 	r.held = true
-	ce.engine.workers.Go("jetstream held call", func() {
+	ce.engine.workers.Go("jetstream held request", func() {
 		defer ce.heldRequests.Add(-1)
 		deadline := time.Now().Add(cluster.ElectionTimeout)
 		leader, known := find()

@@ -112,9 +112,9 @@ func (acc *account) warnLost(rep *replica.Replica, replicas []*api.Replica) {
 			missing = append(missing, r.Name)
 		}
 	}
-	way := "go on without them (midge js rescue " + name + " --account " + acc.name + ")"
+	way := "continue without them (midge js rescue " + name + " --account " + acc.name + ")"
 	if a.StreamConfig.Replicas <= 2 && rep.LostPartner() != "" {
-		way = "go on with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
+		way = "continue with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
 	}
 	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and these of its servers are offline: %q: bring its servers back with their disks, or %s, or delete the stream", acc.name, name, missing, way)
 }

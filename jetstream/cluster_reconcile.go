@@ -194,7 +194,7 @@ func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignm
 	case reconcile.Unassign:
 		return acc.engine.cluster.Load().withdrawAbandoned(k, want)
 	case reconcile.ContinueAlone:
-		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one goes on", acc.name, k.Stream)
+		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one continues", acc.name, k.Stream)
 		return rep.ContinueAlone()
 	case reconcile.Create:
 		return acc.openReplica(want, false)

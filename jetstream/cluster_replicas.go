@@ -170,7 +170,7 @@ func (acc *account) quarantine(name string) error {
 	if err != nil {
 		return err
 	}
-	acc.engine.log.Noticef("JetStream stream '%s > %s': what was here before is kept in %s", acc.name, name, aside)
+	acc.engine.log.Noticef("JetStream stream '%s > %s': the previous files are quarantined in %s", acc.name, name, aside)
 	acc.endOffline(name)
 	return nil
 }

@@ -174,7 +174,7 @@ func (e *Engine) Start() error {
 	for range readers {
 		e.workers.Go("jetstream read", e.serveReads)
 	}
-	e.broker.Go("jetstream upkeep", e.maintain)
+	e.broker.Go("jetstream maintenance", e.maintain)
 	if err := e.subscribe(); err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (e *Engine) Start() error {
 		ce := e.cluster.Load()
 		ce.startMaintenance()
 		ce.replicas.Urgent = func() bool { return ce.node.State().HasFullDisk() }
-		e.broker.Go("jetstream copies", func() { ce.replicas.SaveAll(ce.stop) })
+		e.broker.Go("jetstream replicas", func() { ce.replicas.SaveAll(ce.stop) })
 		e.broker.Go("jetstream regroup", func() { ce.regroup.Run(ce.stop) })
 	}
 	return nil

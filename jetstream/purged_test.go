@@ -36,12 +36,12 @@ func TestPurgedWhileCopyWasAway(t *testing.T) {
 		away   func(*pair) error
 		want   string // in the log
 	}{
-		"one key of several":       {keys: "a b c", away: purge("a.b"), want: `only this copy has: 1, such as "a.b"`},
-		"the first, in a mirror":   {keys: "a b c", copy: mirror, away: purge("a.a"), want: `only this copy has: 1, such as "a.a"`},
+		"one key of several":       {keys: "a b c", away: purge("a.b"), want: `only this stream has: 1, such as "a.b"`},
+		"the first, in a mirror":   {keys: "a b c", copy: mirror, away: purge("a.a"), want: `only this stream has: 1, such as "a.a"`},
 		"the copy obeys no marker": {keys: "a b", copy: func(c streamConfig) { c["allow_rollup_hdrs"] = false }, away: purge("a.a")},
 		"a limit may have done it": {keys: "a b", origin: streamConfig{"max_msgs": 100}, away: purge("a.a")},
 		"it was too old":           {keys: "a b", origin: streamConfig{"max_age": 20 * time.Second}, copy: mirror, away: purge()},
-		"the stream was purged": {keys: "a b c", copy: mirror, want: "only this copy has: 3", away: func(p *pair) error {
+		"the stream was purged": {keys: "a b c", copy: mirror, want: "only this stream has: 3", away: func(p *pair) error {
 			for range 5 {
 				if _, err := p.edge.put("a.a", "more"); err != nil {
 					return err
@@ -90,7 +90,7 @@ func TestPurgedWhileCopyWasAway(t *testing.T) {
 						t.Errorf("the copy has %d messages of %s, want 1", last, key)
 					}
 				}
-				if logged := fmt.Sprint(p.hub.logged); strings.Contains(logged, "only this copy has") != (c.want != "") || !strings.Contains(logged, c.want) {
+				if logged := fmt.Sprint(p.hub.logged); strings.Contains(logged, "only this stream has") != (c.want != "") || !strings.Contains(logged, c.want) {
 					t.Errorf("the log does not say %q:\n%s", c.want, logged)
 				}
 			})

@@ -254,7 +254,7 @@ func (r *request) respond(resp response, err *api.Error) {
 	r.count(err)
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr != nil {
-		r.engine.log.Errorf("JetStream answer to %s: %v", r.subject, jsonErr)
+		r.engine.log.Errorf("JetStream response to %s: %v", r.subject, jsonErr)
 		return
 	}
 	if r.reply != "" {

@@ -151,7 +151,7 @@ func (r *reserve) fillLocked() (err error) {
 		return err
 	}
 	if r.ours = r.ours || size <= 2*maxReserveGrowth*r.size && isBlank(f, size); !r.ours {
-		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so nothing is kept back for a full disk", r.name)
+		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.name)
 		r.size = 0
 		return nil
 	}

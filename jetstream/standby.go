@@ -242,7 +242,7 @@ func (s *Standby) followLocked(server string, c api.Claim) {
 // standbyText returns why this server serves no streams, and what can be done about it.
 func (s *Standby) standbyText(leader string) string {
 	if s.opt.InUse != nil { // which stands by for nats-servers alone
-		return fmt.Sprintf("JetStream stands by: nats-server %q serves streams in this system. This server takes over those in %s when the last nats-server is gone", leader, s.opt.Dir)
+		return fmt.Sprintf("JetStream stands by: nats-server %q serves streams in this system. This server migrates those in %s when the last nats-server is gone", leader, s.opt.Dir)
 	}
 	return fmt.Sprintf("JetStream stands by: server %q serves the streams of this system, those in %s are not served. "+
 		"Take jetstream out of this server's configuration or, if that server is gone for good, remove %s and restart this one",
@@ -286,7 +286,7 @@ const rivalTimeout = 2 * time.Second
 func (r *rival) staysTooLong() bool { return time.Since(r.since) >= rivalTimeout }
 
 func rivalText(server string) string {
-	return fmt.Sprintf("JetStream is on at server %q as well: two answer the same calls. Take jetstream out of its configuration", server)
+	return fmt.Sprintf("JetStream is on at server %q as well: both respond to the same requests. Take jetstream out of its configuration", server)
 }
 
 // Problems returns the health problems of a server that stands by, and of others that should.

@@ -388,7 +388,7 @@ func TestLimitIsTheWholeVolume(t *testing.T) {
 	c.check(c.purge(t.Context()))
 	c.awaitRecovery()
 	for i, log := range c.logs {
-		if text := log.String(); strings.Contains(text, "cannot go on") || strings.Contains(text, "replicas wait") {
+		if text := log.String(); strings.Contains(text, "local replica failed") || strings.Contains(text, "replicas wait") {
 			t.Errorf("N%d has run out of space", i)
 		}
 	}

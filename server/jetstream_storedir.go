@@ -131,7 +131,7 @@ func (s *Server) removeEmptyStoreDir() {
 		}
 	}
 	if err != nil && !errors.Is(err, errNotEmpty) {
-		s.log.Warnf("JetStream: remove the empty folder %s: %v", dir, err)
+		s.log.Warnf("JetStream: remove the empty directory %s: %v", dir, err)
 	}
 }
 

@@ -50,8 +50,8 @@ cannot be compared, and are listed.`,
 	}
 	f.connect.register(c.Flags(), p.getenv)
 	c.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")
-	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for the first answer")
-	c.Flags().DurationVar(&f.wait, "wait", 500*time.Millisecond, "stop waiting after this `time` without another answer")
+	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for the first response")
+	c.Flags().DurationVar(&f.wait, "wait", 500*time.Millisecond, "stop waiting after this `time` without another response")
 	c.Flags().IntVar(&f.again, "again", 3, "report what differs this `many` times in a row")
 	return c
 }
@@ -100,7 +100,7 @@ func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 			err = errNoData
 		}
 		if err != nil {
-			return fmt.Errorf("an answer of a server: %w", err)
+			return fmt.Errorf("response from a server: %w", err)
 		}
 		all = append(all, answer.Data)
 		r.Servers = append(r.Servers, answer.Data.Name)
@@ -116,7 +116,7 @@ func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 			} `json:"server"`
 		}
 		if err := json.Unmarshal(data, &answer); err != nil {
-			return fmt.Errorf("an answer of a server: %w", err)
+			return fmt.Errorf("response from a server: %w", err)
 		}
 		if !slices.Contains(r.Servers, answer.Server.Name) {
 			r.Silent = append(r.Silent, answer.Server.Name)

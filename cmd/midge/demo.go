@@ -142,7 +142,7 @@ one message through it, and show where it went: through a subject mapping, into 
 second account and its stream, over routes, a gateway and a leafnode, to wildcard
 subscribers and one member of a queue group.`,
 		Example: `  midge demo
-  midge demo --html trace.html     # the same to look at
+  midge demo --html trace.html     # the same as a diagram
   midge demo --fault denied        # why does this message not arrive?
   midge demo --keep     # leave it running, to try midge trace on it
   midge demo --otlp http://127.0.0.1:4318     # show the trace in Jaeger, Tempo, ...`,

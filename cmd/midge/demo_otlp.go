@@ -66,7 +66,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	if d.sender.Count(otlp.Sent) == 0 {
 		return withRemedy(fmt.Errorf("demo: %s", *d.trouble), "is a collector running there? docs/tutorial/otel.md has one in two commands")
 	}
-	fmt.Fprintf(p.stdout, "\nThe collector takes its spans: look for the trace %v\n", d.trace)
+	fmt.Fprintf(p.stdout, "\nThe collector accepted the spans: look for the trace %v\n", d.trace)
 	return nil
 }
 

@@ -55,8 +55,8 @@ Nothing is published. Exit status 1 if the message would not be delivered.`,
 	c.Flags().StringVar(&f.question.Account, "account", "", "`account` that publishes, without permissions of a user")
 	c.Flags().Int64Var(&f.question.Size, "size", 0, "`bytes` of the message, for limits")
 	c.Flags().StringVarP(&f.config, "config", "c", "", "configuration `file` to read, instead of asking a server")
-	c.Flags().BoolVar(&f.json, "json", false, "print the answer as JSON")
-	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "how long to wait for the server's answer")
+	c.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")
+	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "how long to wait for the server's response")
 	if err := c.MarkFlagFilename("config"); err != nil {
 		panic(err) // only if there is no such flag
 	}
@@ -81,7 +81,7 @@ func (p *program) explain(f *explainFlags) error {
 		_, err = a.WriteTo(p.stdout)
 	}
 	if err != nil {
-		return fmt.Errorf("write the answer: %w", err)
+		return fmt.Errorf("write the result: %w", err)
 	}
 	if a.Verdict == explain.NotDelivered {
 		return exitError(1)
@@ -108,7 +108,7 @@ func (f *explainFlags) askServer() (*explain.Answer, error) {
 	defer nc.Close()
 	question, err := json.Marshal(f.question)
 	if err != nil {
-		return nil, fmt.Errorf("encode the question: %w", err)
+		return nil, fmt.Errorf("encode the request: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
 	defer cancel()
@@ -127,13 +127,13 @@ func (f *explainFlags) askServer() (*explain.Answer, error) {
 		} `json:"error"`
 	}
 	if err := json.Unmarshal(m.Data, &answer); err != nil {
-		return nil, fmt.Errorf("answer of the server: %w", err)
+		return nil, fmt.Errorf("response from the server: %w", err)
 	}
 	switch {
 	case answer.Error != nil:
 		return nil, errors.New(answer.Error.Description)
 	case answer.Data == nil:
-		return nil, errors.New("the server's answer is empty")
+		return nil, errors.New("the server's response is empty")
 	}
 	return answer.Data, nil
 }

@@ -115,7 +115,7 @@ func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
 	const bodyLimit = 4096 // an answer is one line
 	body, err := io.ReadAll(io.LimitReader(resp.Body, bodyLimit))
 	if err != nil {
-		return fmt.Errorf("unhealthy: read answer of %q: %w", target, err)
+		return fmt.Errorf("unhealthy: read response from %q: %w", target, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("unhealthy: %q answered %s: %s", target, resp.Status, oneLine(string(body)))

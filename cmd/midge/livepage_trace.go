@@ -76,11 +76,11 @@ func (t pageTracer) trace(ctx context.Context, q livepage.Question) (*tracepage.
 func (t pageTracer) explain(nc *nats.Conn, subject string) (*explain.Answer, error) {
 	id, err := nc.GetClientID()
 	if err != nil {
-		return nil, fmt.Errorf("id of the own connection: %w", err)
+		return nil, fmt.Errorf("id of the tracing connection: %w", err)
 	}
 	z, err := t.server.Connz(&server.ConnzOptions{CID: id, Username: true})
 	if err != nil || len(z.Conns) != 1 {
-		return nil, errors.New("the own connection is gone")
+		return nil, errors.New("the tracing connection is closed")
 	}
 	c := z.Conns[0]
 	why, err := t.server.Explain(explain.Question{Subject: subject, User: c.AuthorizedUser})

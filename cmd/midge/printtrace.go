@@ -20,8 +20,8 @@ func (p *program) printTrace(r traceRequest, s *traced) error {
 		return fmt.Errorf("write trace: %w", err)
 	}
 	if !s.collector.Complete() {
-		fmt.Fprint(p.stdout, "\nThe trace is not complete: no answer came from the servers marked as missing. They may not know\n"+
-			"this client's subscription yet, or the answer was lost. Try a longer --timeout.\n")
+		fmt.Fprint(p.stdout, "\nThe trace is not complete: no response came from the servers marked as missing. They may not know\n"+
+			"this client's subscription yet, or the response was lost. Try a longer --timeout.\n")
 	}
 	return nil
 }

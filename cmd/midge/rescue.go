@@ -30,7 +30,7 @@ func (p *program) streamsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "js",
 		Short:   "Rescue replicated streams whose servers are lost",
-		Long:    `Manage streams with several copies.`,
+		Long:    `Manage replicated streams.`,
 		Example: `  midge js rescue --user admin --password secret --dry-run`,
 	}
 	c.AddCommand(p.rescueCommand())
@@ -41,17 +41,17 @@ func (p *program) rescueCommand() *cobra.Command {
 	f := &rescueFlags{}
 	c := &cobra.Command{
 		Use:   "rescue [STREAM...]",
-		Short: "Continue without lost servers, if they were more than half",
-		Long: `Replicated streams, and the list of all streams, stop while more than half of their
-servers are away. If those are lost for good, this command makes the remaining servers
+		Short: "Continue without lost servers, if they were the majority",
+		Long: `Replicated streams, and the meta group, stop while a majority of their
+servers is offline. If those are lost for good, this command makes the remaining servers
 continue without them: for all streams that have stopped, or for the ones named.
 
-The most complete of the remaining copies becomes the new original for all others.
+The most complete of the remaining replicas becomes the leader, and the others follow it.
 Acknowledged messages that are missing in it are lost. The command shows its plan and
 asks for confirmation. It refuses groups with enough servers to continue on their own.
 
 Servers that come back later leave the group before they serve. They move their old data
-to separate folders, which their logs name, and get new copies.
+to separate directories, which their logs name, and get new replicas.
 
 This needs a user of the system account.`,
 		Example: `  midge js rescue --user admin --password secret --dry-run
@@ -63,8 +63,8 @@ This needs a user of the system account.`,
 	c.Flags().StringVar(&f.account, "account", "", "`name` of the streams' account (default all accounts)")
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "only show what would be done")
 	c.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
-	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for each answer")
-	c.Flags().DurationVar(&f.wait, "wait", time.Second, "stop waiting after this `time` without another answer")
+	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for each response")
+	c.Flags().DurationVar(&f.wait, "wait", time.Second, "stop waiting after this `time` without another response")
 	return c
 }
 
@@ -84,7 +84,7 @@ type stuckGroup struct {
 
 func (g *stuckGroup) String() string {
 	if g.name == api.ListGroup {
-		return "the list of all streams"
+		return "the meta group"
 	}
 	return fmt.Sprintf("stream %s of account %s", cmp.Or(g.left[0].Stream, g.name), g.account)
 }
@@ -143,7 +143,7 @@ func (f *rescueFlags) copies(nc *nats.Conn) ([]*stuckGroup, error) {
 			Data   api.Raftz                 `json:"data"`
 		}
 		if err := json.Unmarshal(data, &a); err != nil {
-			return fmt.Errorf("an answer of a server: %w", err)
+			return fmt.Errorf("response from a server: %w", err)
 		}
 		for account, list := range a.Data {
 			for name, x := range list {
@@ -172,13 +172,13 @@ func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*s
 		if why := g.weigh(); why == "" {
 			stuck = append(stuck, g)
 		} else if len(streams) > 0 {
-			return nil, withRemedy(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its copies", stream)
+			return nil, withRemedy(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
 		}
 	}
 	for _, s := range streams {
 		if !found[s] {
-			return nil, withRemedy(fmt.Errorf("no server that answers has a copy of stream %q", s),
-				"midge js rescue --dry-run, without a name, shows all streams that wait; one with a single copy comes back with its server only")
+			return nil, withRemedy(fmt.Errorf("no server that responds has a replica of stream %q", s),
+				"midge js rescue --dry-run, without a name, shows all streams that wait; one with a single replica comes back with its server only")
 		}
 	}
 	slices.SortFunc(stuck, func(a, b *stuckGroup) int { // the list first
@@ -216,7 +216,7 @@ func (g *stuckGroup) weigh() (why string) {
 	}
 	best := g.left[0]
 	if !best.Stuck {
-		return fmt.Sprintf("enough of its %d copies are there, or were a moment ago, to elect a leader", best.Size)
+		return fmt.Sprintf("enough of its %d replicas are online, or were a moment ago, to elect a leader", best.Size)
 	}
 	for id, peer := range best.Peers {
 		if slices.ContainsFunc(g.left, func(c copyLeft) bool { return c.ID == id }) {
@@ -289,7 +289,7 @@ func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 			return fmt.Errorf("%s does not answer: %w", best.server, err)
 		}
 		if err := json.Unmarshal(m.Data, &answer); err != nil {
-			return fmt.Errorf("the answer of %s: %w", best.server, err)
+			return fmt.Errorf("response from %s: %w", best.server, err)
 		}
 		if answer.Error != nil {
 			return fmt.Errorf("%s: %s", best.server, answer.Error.Description)

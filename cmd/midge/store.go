@@ -31,7 +31,7 @@ func (p *program) storeCommand() *cobra.Command {
 		Long: `Check or repair streams on disk, or import those of a nats-server, while no server
 uses them.
 
-DIR is the server's store_dir, or any folder in it: an account's or a stream's.`,
+DIR is the server's store_dir, or any directory in it: an account's or a stream's.`,
 		Example: `  midge store check /var/lib/midge
   midge store repair /var/lib/midge/jetstream/APP/ORDERS`,
 	}
@@ -42,7 +42,7 @@ DIR is the server's store_dir, or any folder in it: an account's or a stream's.`
 	check := &cobra.Command{
 		Use:   "check DIR",
 		Short: "Read every byte and report damage; nothing is changed",
-		Long: `Read every byte of the streams in a folder and report damage. Nothing is changed.
+		Long: `Read every byte of the streams in a directory and report damage. Nothing is changed.
 Exit status 1 if messages are damaged or lost.`,
 		Example: `  midge store check /var/lib/midge --config /etc/midge/midge.conf`,
 		Args:    oneArgument,
@@ -51,7 +51,7 @@ Exit status 1 if messages are damaged or lost.`,
 	repair := &cobra.Command{
 		Use:   "repair DIR",
 		Short: "Repair damaged streams; damaged files are kept",
-		Long: `Repair the streams in a folder. Readable messages stay, the sequence numbers of lost ones
+		Long: `Repair the streams in a directory. Readable messages stay, the sequence numbers of lost ones
 are recorded, and each damaged file is kept beside the stream as lost-*.`,
 		Example: `  midge store repair /var/lib/midge`,
 		Args:    oneArgument,
@@ -106,10 +106,10 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 		return nil
 	})
 	if err != nil {
-		return withRemedy(err, "name the store_dir of a server, or a folder in it")
+		return withRemedy(err, "name the store_dir of a server, or a directory in it")
 	}
 	if len(dirs) == 0 {
-		return withRemedy(fmt.Errorf("no streams in %s", dir), "name the store_dir of a server, or a folder in it")
+		return withRemedy(fmt.Errorf("no streams in %s", dir), "name the store_dir of a server, or a directory in it")
 	}
 	bad, locked := 0, false
 	for _, d := range dirs {

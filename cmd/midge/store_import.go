@@ -49,7 +49,7 @@ of "nats stream info --json", or the backup.json of a backup. It may be repeated
 		RunE: func(_ *cobra.Command, args []string) error { return p.importStore(args[0], f, configs, what) },
 	}
 	c.Flags().StringSliceVar(&what.Again, "again", nil, "import this stream again, after it was deleted from midge")
-	c.Flags().StringSliceVar(&what.Alone, "alone", nil, "use this server's copy of the stream, since the other servers of its cluster are lost")
+	c.Flags().StringSliceVar(&what.Alone, "alone", nil, "use this server's replica of the stream, since the other servers of its cluster are lost")
 	c.Flags().BoolVar(&what.DryRun, "dry-run", false, "read everything and write nothing")
 	c.Flags().StringArrayVar(&configs, "config", nil, "a server's configuration, or a stream's as JSON")
 	return c
@@ -79,7 +79,7 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 	list, err := jetstream.Import(what)
 	fmt.Fprint(p.status(), "\r\033[K")
 	if err == nil && len(list) == 0 {
-		return withRemedy(fmt.Errorf("no streams of a nats-server in %s", dir), "name its store_dir: the folder that contains jetstream/")
+		return withRemedy(fmt.Errorf("no streams of a nats-server in %s", dir), "name its store_dir: the directory that contains jetstream/")
 	}
 	for _, name := range missingFrom(list, what.Configs) {
 		err = errors.Join(err, fmt.Errorf("--config has a configuration for stream %q, which does not exist", name))
@@ -148,15 +148,15 @@ func (p *program) showImport(list []jetstream.ImportResult, dry bool) (left int)
 	w := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ACCOUNT\tSTREAM\tMESSAGES\tBYTES\tCONSUMERS\t")
 	for _, r := range list {
-		outcome := "taken over"
+		outcome := "migrated"
 		switch {
 		case r.Err != nil:
 			outcome = "stays: " + strings.ReplaceAll(r.Err.Error(), "\n", "; ")
 			left++
 		case r.Before:
-			outcome = "was taken over before"
+			outcome = "was migrated before"
 		case dry:
-			outcome = "can be taken over"
+			outcome = "can be migrated"
 		}
 		if r.Err != nil || r.Before {
 			fmt.Fprintf(w, "%s\t%s\t\t\t\t%s\n", r.Account, r.Stream, outcome)
@@ -268,9 +268,9 @@ func (p *program) checkOriginal(root string, ref natsstore.Ref, o file.Options) 
 	if err != nil {
 		return err
 	}
-	fate := "midge store import takes them over"
+	fate := "midge store import migrates them"
 	if jetstream.IsMigrated(vfs.OS{}, filepath.ToSlash(filepath.Dir(root)), ref) {
-		fate = "midge has taken them over"
+		fate = "midge has migrated them"
 	}
 	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, of a nats-server: %s\n", t.Messages, count(s.Blocks(), "block"), s.Bytes, fate)
 	problems := s.Notes
@@ -286,7 +286,7 @@ func (p *program) checkOriginal(root string, ref natsstore.Ref, o file.Options) 
 		fmt.Fprintf(p.stdout, "  %s\n", n)
 	}
 	if len(problems) > 0 {
-		return errors.New("damaged: midge store import takes over what can be read")
+		return errors.New("damaged: midge store import migrates what can be read")
 	}
 	return nil
 }

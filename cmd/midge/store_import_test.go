@@ -40,13 +40,13 @@ func TestStoreImport(t *testing.T) {
 		status int
 		shows  []string
 	}{
-		{[]string{"check", dir}, 1, []string{"1 messages", "midge store import takes them over"}},
-		{[]string{"import", dir, "--dry-run"}, 1, []string{"can be taken over", "--config FILE"}},
-		{[]string{"import", dir}, 1, []string{"taken over", "--config FILE"}},
-		{[]string{"import", dir, "--config", config}, 0, []string{"was taken over before", "taken over"}},
-		{[]string{"check", filepath.Join(dir, "jetstream", "$G", "streams", "ORDERS")}, 0, []string{"1 messages", "of a nats-server: midge has taken them over"}},
+		{[]string{"check", dir}, 1, []string{"1 messages", "midge store import migrates them"}},
+		{[]string{"import", dir, "--dry-run"}, 1, []string{"can be migrated", "--config FILE"}},
+		{[]string{"import", dir}, 1, []string{"migrated", "--config FILE"}},
+		{[]string{"import", dir, "--config", config}, 0, []string{"was migrated before", "migrated"}},
+		{[]string{"check", filepath.Join(dir, "jetstream", "$G", "streams", "ORDERS")}, 0, []string{"1 messages", "of a nats-server: midge has migrated them"}},
 		{[]string{"import", t.TempDir()}, 1, nil},
-		{[]string{"import", locked, "--config", server, "--config", config}, 0, []string{"taken over"}},
+		{[]string{"import", locked, "--config", server, "--config", config}, 0, []string{"migrated"}},
 		{[]string{"check", locked}, 1, []string{"use --config"}},
 		{[]string{"check", filepath.Join(locked, "jetstream", "$G", "ORDERS"), "--config", server}, 0, []string{"1 messages"}},
 	} {

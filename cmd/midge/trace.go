@@ -190,14 +190,14 @@ func (p *program) finishTrace(f *traceFlags, r traceRequest, s *traced) (why *ex
 	if why != nil && text {
 		fmt.Fprintln(p.stdout)
 		if _, err := why.WriteTo(p.stdout); err != nil {
-			return why, fmt.Errorf("write the answer: %w", err)
+			return why, fmt.Errorf("write the result: %w", err)
 		}
 	}
 	if err := f.pages.write(r, s, why); err != nil {
 		return why, err
 	}
 	if files := f.pages.names(); len(files) > 0 && text {
-		fmt.Fprintf(p.stdout, "\nThe same to look at: %s\n", strings.Join(files, ", "))
+		fmt.Fprintf(p.stdout, "\nDiagram: %s\n", strings.Join(files, ", "))
 	}
 	return why, unexplained
 }

@@ -32,7 +32,7 @@ func (c *Cluster) Advance(s *Stream) {
 		}
 		x.Created = listed.Created
 		if err := c.advance(x, listed.group); err != nil {
-			s.Notes = append(s.Notes, fmt.Sprintf("consumer %q may deliver messages again, the log of its copies cannot be read to its end: %v", x.Name, err))
+			s.Notes = append(s.Notes, fmt.Sprintf("consumer %q may deliver messages again, since its Raft log cannot be read to its end: %v", x.Name, err))
 		}
 	}
 }

@@ -129,7 +129,7 @@ func (x *trio) whole() {
 	x.t.Helper()
 	defer func() {
 		for i, srv := range x.servers {
-			if _, line, found := strings.Cut(srv.Log(), "the copy here differs"); found {
+			if _, line, found := strings.Cut(srv.Log(), "the local replica differs"); found {
 				x.t.Errorf("the copy of N%d differs%.300s", i+1, line)
 			}
 		}

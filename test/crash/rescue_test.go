@@ -122,7 +122,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	x.whole()
 	x.expect(true, "", nil, []string{"Nothing needs to be rescued: everything has a leader"})
 	x.expect(false, "", []string{"S"}, []string{"stream S of account $G needs no rescue: it has a leader"})
-	x.expect(false, "", []string{"NONE"}, []string{`no server that answers has a copy of stream "NONE"`, "--dry-run"})
+	x.expect(false, "", []string{"NONE"}, []string{`no server that responds has a replica of stream "NONE"`, "--dry-run"})
 
 	harness.Kill(t, x.servers[1])
 	harness.Kill(t, x.servers[2])
@@ -130,13 +130,13 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		out, ok := x.rescue("", "--dry-run")
 		return ok && strings.Count(out, ": N1 continues from entry ") == 3
 	})
-	x.expect(false, "no\n", nil, []string{"the list of all streams: N1 continues", "missing are N2 and N3", "nothing was changed", "--yes"})
+	x.expect(false, "no\n", nil, []string{"the meta group: N1 continues", "missing are N2 and N3", "nothing was changed", "--yes"})
 	if try(func(ctx context.Context) error { _, err := x.js.Publish(ctx, "s.x", nil); return err }) {
 		t.Fatal("the stream goes on by itself")
 	}
 	x.expect(true, "yes\n", []string{"S"}, []string{"stream S of account $G: N1 leads"})
 	publish(20)
-	x.expect(true, "", []string{"--yes"}, []string{"the list of all streams: N1 leads", "stream EMPTY of account $G: N1 leads"})
+	x.expect(true, "", []string{"--yes"}, []string{"the meta group: N1 leads", "stream EMPTY of account $G: N1 leads"})
 	harness.Until(t, "streams can be made", func() bool { return try(create("NEW", 1)) })
 	if _, err := x.js.Publish(ctx, "empty.x", nil); err != nil {
 		t.Errorf("an empty stream does not go on: %v", err)

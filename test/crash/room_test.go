@@ -67,7 +67,7 @@ func TestBusyCopiesFreeDiskSpace(t *testing.T) {
 func (x *trio) expectNoCopyFailed() {
 	x.t.Helper()
 	for i, srv := range x.servers {
-		if _, line, found := strings.Cut(srv.Log(), "cannot go on"); found {
+		if _, line, found := strings.Cut(srv.Log(), "local replica failed"); found {
 			x.t.Errorf("the copy of N%d cannot go on%.200s", i+1, line)
 		}
 	}

@@ -42,7 +42,7 @@ func TestPurgedWhileHubWasAway(t *testing.T) {
 	p.until("the marker has expired", func() bool { return p.edge.ask("INFO.FROM", "").State.Messages == 1 })
 	p.hub.start()
 	p.until("both copies tell of it", func() bool {
-		return strings.Count(p.hub.server.Log(), `subjects that only this copy has: 1, such as "a.password"`) == 2
+		return strings.Count(p.hub.server.Log(), `subjects that only this stream has: 1, such as "a.password"`) == 2
 	})
 	if !have(2)() {
 		t.Error("a copy has removed something")

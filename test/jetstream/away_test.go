@@ -51,7 +51,7 @@ func TestLogNamesTheWayOut(t *testing.T) {
 	s.stop((left + 1) % 3)
 	s.stop((left + 2) % 3)
 	s.awaitLog(left, fmt.Sprintf("'A > TWO' has no leader, and these of its servers are offline: [%q]: bring its servers back with their disks, "+
-		"or go on with one replica, which loses nothing (nats stream edit TWO --replicas 1), or delete the stream", other))
-	s.awaitLog(left, "or go on without them (midge js rescue THREE --account A)")
+		"or continue with one replica, which loses nothing (nats stream edit TWO --replicas 1), or delete the stream", other))
+	s.awaitLog(left, "or continue without them (midge js rescue THREE --account A)")
 	s.awaitLog(left, "start them with their disks or, if those are lost for good, run midge js rescue")
 }

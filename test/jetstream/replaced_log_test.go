@@ -159,6 +159,6 @@ func TestReplacedClusterAvoidsDamagedCopies(t *testing.T) {
 	}
 	harness.Within(t, time.Minute, "two servers name the copy that they keep", func() bool {
 		logs := c.servers[0].Log() + c.servers[1].Log() + c.servers[2].Log()
-		return strings.Count(logs, "which the stream began with had lost") == 2
+		return strings.Count(logs, "lost by the replica from which the stream was bootstrapped") == 2
 	})
 }

@@ -252,7 +252,7 @@ func TestReplacedCluster(t *testing.T) {
 		l.end()
 
 		c.start(harness.StartBinary, 0, 1, 2)
-		harness.Within(t, time.Minute, "the servers are together", func() bool { return strings.Contains(c.servers[0].Log(), "leads the list of streams") })
+		harness.Within(t, time.Minute, "the servers are together", func() bool { return strings.Contains(c.servers[0].Log(), "is the meta leader") })
 		for i := range c.servers { // in the middle of it
 			c.kill(i)
 		}
@@ -353,6 +353,6 @@ func TestLateCopyHasMore(t *testing.T) {
 	c.whole(js, "ORDERS")
 	l.check(t, js, "ORDERS")
 	harness.Within(t, time.Minute, "the other copy is named", func() bool {
-		return strings.Contains(c.servers[late].Log(), "did not have when the stream was put together")
+		return strings.Contains(c.servers[late].Log(), "did not have when the stream was bootstrapped")
 	})
 }

@@ -280,7 +280,7 @@ func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, val
 	}
 	text, err := json.Marshal(map[string]any{"server": server, key: value})
 	if err != nil {
-		s.broker.Log().Errorf("Encode answer about claims: %v", err)
+		s.broker.Log().Errorf("Encode claims response: %v", err)
 		return
 	}
 	s.reply(p, r, text)

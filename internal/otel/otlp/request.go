@@ -140,7 +140,7 @@ func readAnswer(res *http.Response) answer {
 	switch {
 	case len(body) > maxAnswer:
 		a.status = http.StatusBadRequest // a refusal, whatever it says
-		a.words = fmt.Sprintf("an answer of more than %d MiB", maxAnswer>>20)
+		a.words = fmt.Sprintf("a response of more than %d MiB", maxAnswer>>20)
 		return a
 	case err != nil:
 		return answer{err: err}

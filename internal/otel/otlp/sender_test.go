@@ -190,13 +190,13 @@ func TestAnswers(t *testing.T) {
 		"a web page":            {[]reply{{status: 200, kind: "text/html; charset=utf-8"}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
 		"busy for a while":      {[]reply{{status: 503}, {status: 429}, {status: 502}, {status: 504}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 6, "it answers 503"},
 		"cut":                   {[]reply{{}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, `"unexpected EOF"`},
-		"silent for a while":    {[]reply{{delay: time.Hour}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, "no answer within 10s"},
+		"silent for a while":    {[]reply{{delay: time.Hour}, {status: 200}}, "sent 2 rejected 0 refused 0 expired 0", 3, "no response within 10s"},
 		"bad data":              {[]reply{{status: 400, body: []byte("what?\n")}}, "sent 0 rejected 0 refused 2 expired 0", 2, `it answers 400 "what?"`},
 		"an error of its own":   {[]reply{{status: 500}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it answers 500"},
 		"another server":        {[]reply{{status: 404}}, "sent 0 rejected 0 refused 2 expired 0", 2, `is "url" in "otlp" the address of a collector?`},
 		"a stranger":            {[]reply{{status: 401}}, "sent 0 rejected 0 refused 2 expired 0", 2, `look at "headers"`},
 		"moved":                 {[]reply{{status: 307}}, "sent 0 rejected 0 refused 2 expired 0", 2, "redirects are not followed"},
-		"too much to say":       {[]reply{{status: 200, body: make([]byte, 10<<20)}}, "sent 0 rejected 0 refused 2 expired 0", 2, "an answer of more than 4 MiB"},
+		"too much to say":       {[]reply{{status: 200, body: make([]byte, 10<<20)}}, "sent 0 rejected 0 refused 2 expired 0", 2, "a response of more than 4 MiB"},
 		"nonsense":              {[]reply{{status: 400, body: []byte("\x12\xff\xff\xff\xff\x7f")}}, "sent 0 rejected 0 refused 2 expired 0", 2, "it answers 400"},
 	} {
 		t.Run(name, func(t *testing.T) {

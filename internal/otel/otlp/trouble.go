@@ -39,10 +39,10 @@ func (t *trouble) end(log Log, what string) {
 func (t *target) explain(a answer) string {
 	if a.err != nil {
 		if errors.Is(a.err, context.Canceled) {
-			return "no answer before the end"
+			return "no response before shutdown"
 		}
 		if errors.Is(a.err, context.DeadlineExceeded) || errors.Is(a.err, os.ErrDeadlineExceeded) {
-			return fmt.Sprintf("no answer within %v", t.settings.Timeout)
+			return fmt.Sprintf("no response within %v", t.settings.Timeout)
 		}
 		return t.secrets.quote(a.err.Error())
 	}

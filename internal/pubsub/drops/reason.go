@@ -67,7 +67,7 @@ var texts = [reasonCount]string{
 	TraceDenied:        "its sender may not publish to where it wants the trace",
 	NoTraceSupport:     "it is only to be traced, and the next server cannot",
 	Duplicate:          "the stream has a message with its Nats-Msg-Id",
-	StreamLimits:       "the stream, account or server has no room for it",
+	StreamLimits:       "the stream, account or server has no space for it",
 	StreamRefused:      "the stream does not take it",
 	StreamNoInterest:   "no consumer of the stream wants it",
 	TooManyRequests:    "too many wait for the stream, or for the JetStream API",

@@ -10,7 +10,7 @@ import (
 
 var (
 	errResponse    = errors.New("malformed state of a stream")
-	errUncommitted = errors.New("this copy has messages that the other one does not know")
+	errUncommitted = errors.New("this replica has messages that the other one does not have")
 )
 
 // Receiver brings a copy up to date with the answers of a [Source]. Its zero value is ready.

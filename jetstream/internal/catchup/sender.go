@@ -39,7 +39,7 @@ func (q *snapshotRequest) encode() []byte {
 }
 
 var (
-	errRequest    = errors.New("malformed question for the state of a stream")
+	errRequest    = errors.New("malformed snapshot request")
 	errNoSnapshot = errors.New("the state of the stream as of that change is not there any more")
 )
 

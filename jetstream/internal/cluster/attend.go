@@ -56,7 +56,7 @@ func (node *Node) findMeta(others []*Peer) {
 		node.group, err = node.driver.host.Bootstrap(name, sm)
 	}
 	if err != nil {
-		node.opt.Log.Errorf("JetStream cluster: begin the list of streams: %v", err)
+		node.opt.Log.Errorf("JetStream cluster: bootstrap the meta group: %v", err)
 		return
 	}
 	node.meta, node.self.List, node.quiet = sm, name, 0
@@ -115,13 +115,13 @@ func (node *Node) warnOfSilence(others []*Peer, belong []raft.Member) {
 			missing = append(missing, m.Server)
 		}
 	}
-	node.opt.Log.Warnf("JetStream cluster: nobody leads the list of streams: %d of %d servers that keep it are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(belong), missing)
+	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(belong), missing)
 }
 
 var (
-	errAbandoned = errors.New("the list of streams never came into use")
-	errReplaced  = errors.New("most of its servers have another one, and may have lost their disks: streams that they had copies of may need midge js rescue")
-	errSmaller   = errors.New("there is a larger one, which takes up its streams")
+	errAbandoned = errors.New("the meta group never came into use")
+	errReplaced  = errors.New("most of its servers are in another meta group, and may have lost their disks: streams that they had replicas of may need midge js rescue")
+	errSmaller   = errors.New("there is a larger meta group, which adopts its streams")
 )
 
 // leaveMeta gives the list up.
@@ -137,7 +137,7 @@ func (node *Node) noteEnd(sm *metaMachine, err error) {
 		return
 	}
 	if !errors.Is(err, raft.ErrRemoved) {
-		node.opt.Log.Errorf("JetStream cluster: the list of streams is not kept here any more: %v", err)
+		node.opt.Log.Errorf("JetStream cluster: this server's replica of the meta group has stopped: %v", err)
 	}
 	node.finishChanges(^uint64(0), ErrNoLeader)
 	name := node.self.List
@@ -146,10 +146,10 @@ func (node *Node) noteEnd(sm *metaMachine, err error) {
 		node.opt.Left()
 	}
 	node.closing = true
-	node.driver.workers.Go("close list", func() {
+	node.driver.workers.Go("close meta store", func() {
 		defer node.driver.events.Push(func() { node.closing = false })
 		if failed := sm.Close(); failed != nil {
-			node.opt.Log.Warnf("JetStream cluster: close the list of streams: %v", failed)
+			node.opt.Log.Warnf("JetStream cluster: close the meta store: %v", failed)
 		}
 		switch {
 		case errors.Is(err, raft.ErrLeftOut):
@@ -163,7 +163,7 @@ func (node *Node) noteEnd(sm *metaMachine, err error) {
 // syncMeta syncs the list to disk, off the groups' goroutine, so that its log can be cut.
 func (node *Node) syncMeta() {
 	sm, g, at := node.meta, node.group, node.meta.committed
-	node.driver.workers.Go("sync list", func() {
+	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {
 			return // it is tried again
 		}

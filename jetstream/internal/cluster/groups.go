@@ -125,7 +125,7 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 		if l.stream == nil && !node.self.Usable {
 			err = errors.New("the list of streams has never been in use")
 		} else if err = node.driver.host.Rescue(l.name); err == nil {
-			node.opt.Log.Warnf("JetStream cluster: by order of an operator this server goes on alone with group %s of account %q: the other copies do not belong to it any more", name, l.account)
+			node.opt.Log.Warnf("JetStream cluster: rescue: this server continues alone with group %s of account %q: the other replicas are removed from it", name, l.account)
 		}
 	})
 	return errors.Join(ended, err)
@@ -136,10 +136,10 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 func (node *Node) quarantineMeta(list string) {
 	to, err := journal.Quarantine(node.opt.Store.FS, path.Join(node.opt.Store.Dir, list))
 	if err != nil {
-		node.opt.Log.Errorf("JetStream cluster: put the old list of streams aside: %v", err)
+		node.opt.Log.Errorf("JetStream cluster: quarantine the old meta store: %v", err)
 		return
 	}
-	node.opt.Log.Errorf("JetStream cluster: the list of streams was rescued while this server was away; the one here is kept as %s, and the server gets the other one", to)
+	node.opt.Log.Errorf("JetStream cluster: the meta group was rescued while this server was away; the local meta store is quarantined as %s, and the server catches up from the leader", to)
 	node.driver.events.Push(func() {
 		if err := node.driver.host.AbandonMember(list); err != nil {
 			node.opt.Log.Errorf("JetStream cluster: %v", err)

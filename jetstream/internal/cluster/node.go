@@ -134,14 +134,14 @@ func Open(opt Options) (*Node, error) {
 	node.countServers()
 	node.state.Store(&State{})
 	if err := node.openJournal(); err != nil {
-		return nil, fmt.Errorf("open the list of streams: %w", err)
+		return nil, fmt.Errorf("open the meta store: %w", err)
 	}
 	for _, name := range node.driver.host.Saved() {
 		if !isMetaGroup(name) {
 			continue
 		}
 		if err := node.restartMeta(name); err != nil {
-			return nil, fmt.Errorf("open the list of streams: %w", errors.Join(err, node.journal.Close()))
+			return nil, fmt.Errorf("open the meta store: %w", errors.Join(err, node.journal.Close()))
 		}
 	}
 	if err := node.checkOwnName(node.isAssigned(opt.Server)); err != nil {
@@ -165,7 +165,7 @@ func (node *Node) restartMeta(name string) error {
 		if err != nil {
 			return err
 		}
-		node.opt.Log.Errorf("JetStream cluster: the damaged list of streams is kept as %s, the other servers have it too", to)
+		node.opt.Log.Errorf("JetStream cluster: the damaged meta store is quarantined as %s, and is restored from the other servers", to)
 		return errors.Join(node.journal.Close(), node.markSetBack(), node.openJournal())
 	}
 	if err == nil {
@@ -258,7 +258,7 @@ func (node *Node) openJournal() error {
 			if aerr != nil {
 				return aerr
 			}
-			node.opt.Log.Errorf("JetStream cluster: the journal is kept as %s, the other servers have what was in it", to)
+			node.opt.Log.Errorf("JetStream cluster: the journal is quarantined as %s, the other servers have what was in it", to)
 			continue
 		}
 		if err != nil {
@@ -273,7 +273,7 @@ func (node *Node) openJournal() error {
 			return errors.Join(err, j.Close())
 		}
 		if node.driver.host.MayHaveForgotten() {
-			node.opt.Log.Warnf("JetStream cluster: this server lost power, and may lack what was acknowledged last, because sync_interval is set: its copies have no vote until the other servers have brought them up to date")
+			node.opt.Log.Warnf("JetStream cluster: this server lost power, and may lack what was acknowledged last, because sync_interval is set: its replicas have no vote until the other servers have brought them up to date")
 		}
 		return nil
 	}
@@ -516,7 +516,7 @@ func (node *Node) publishState() {
 	}
 	next.Present = append(next.Present, node.memberships.excludeRemoved(node.self))
 	if old.Leader != next.Leader && next.Leader != "" {
-		node.opt.Log.Noticef("JetStream cluster: server %q leads the list of streams", next.Leader)
+		node.opt.Log.Noticef("JetStream cluster: server %q is the meta leader", next.Leader)
 	}
 	if next.Removed && !old.Removed {
 		node.opt.Log.Warnf("JetStream cluster: %s", RemovedText(node.opt.Server))

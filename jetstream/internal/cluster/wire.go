@@ -25,7 +25,7 @@ const (
 	smallBytes = 8 << 10
 )
 
-var errMessage = errors.New("malformed message of another server's groups")
+var errMessage = errors.New("malformed Raft message from another server")
 
 // wire counts what passes between this server and another one.
 type wire struct {

@@ -38,7 +38,7 @@ func (as *Assignments) Note(k Key, rec *Record) {
 	if rec.Deleted.IsZero() {
 		a.StreamConfig = new(api.StreamConfig)
 		if err := json.Unmarshal(rec.Config, a.StreamConfig); err != nil {
-			as.Warn("JetStream: the list of streams has '%s > %s' without a configuration: %v", k.Account, k.Stream, err)
+			as.Warn("JetStream: the assignment of '%s > %s' has no configuration: %v", k.Account, k.Stream, err)
 		}
 	}
 	as.mu.Lock()

@@ -112,7 +112,7 @@ func Open(opt Options) (*StateMachine, error) {
 	o.Sync, o.Replicated = file.SyncInterval, true
 	st, err := file.Open(o)
 	if err != nil {
-		return nil, fmt.Errorf("open the list of streams: %w", err)
+		return nil, fmt.Errorf("open the meta store: %w", err)
 	}
 	sm := &StateMachine{store: st, committed: opt.Committed}
 	if err := sm.loadAll(); err != nil {
@@ -134,7 +134,7 @@ func (sm *StateMachine) loadAll() error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("read the list of streams at %d: %w", seq, err)
+			return fmt.Errorf("read the meta store at %d: %w", seq, err)
 		}
 		c, err := parseChange(&r)
 		if err != nil {
@@ -147,11 +147,11 @@ func (sm *StateMachine) loadAll() error {
 func parseChange(r *store.Record) (c change, err error) {
 	k, ok := parseKey(r.Subject)
 	if !ok {
-		return c, fmt.Errorf("read the list of streams: %q at %d is not the name of a stream", r.Subject, r.Seq)
+		return c, fmt.Errorf("read the meta store: %q at %d is not the name of a stream", r.Subject, r.Seq)
 	}
 	rec := new(Record)
 	if err := json.Unmarshal(r.Payload, rec); err != nil {
-		return c, fmt.Errorf("read the list of streams: %q at %d is no stream: %w", r.Subject, r.Seq, err)
+		return c, fmt.Errorf("read the meta store: %q at %d is no stream: %w", r.Subject, r.Seq, err)
 	}
 	return change{k, rec}, nil
 }

@@ -49,10 +49,10 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 		return nil
 	}
 	if from.StateErr != nil {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q begins anew, and may deliver messages again: %v", from.Name, from.StateErr))
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("consumer %q starts over, and may deliver messages again: %v", from.Name, from.StateErr))
 	}
 	if cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("nats-server has copied this stream by consumer %q. If midge has the copy now, that reads by another one: "+
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("nats-server mirrored or sourced this stream through consumer %q. If that mirror or source is on midge now, it uses another consumer: "+
 			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.from.Name, from.Name))
 	}
 	meta := si.metaOf(from, cfg)

@@ -298,7 +298,7 @@ func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 		samples.AddConsumer(root, "A", "ORDERS", name, config, []byte(c.state))
 	}
 	disk := vfs.NewMem()
-	if r := importFrom(t, disk, root, Options{}); r.Err != nil || strings.Count(strings.Join(r.Notes, "\n"), "begins anew") != 3 {
+	if r := importFrom(t, disk, root, Options{}); r.Err != nil || strings.Count(strings.Join(r.Notes, "\n"), "starts over") != 3 {
 		t.Fatalf("notes %q, %v; want one for each consumer", r.Notes, r.Err)
 	}
 	s, err := file.Open(file.Options{FS: disk, Dir: path.Join(ordersDir, layout.MsgsDir)})

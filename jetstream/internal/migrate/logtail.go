@@ -24,11 +24,11 @@ func (si *streamImport) applyLogTail() error {
 	log, err := si.imp.cluster.ReadLog(si.from, natsstore.Stored{Last: si.store.State().LastSeq, Duplicates: si.config.Duplicates, Mirror: si.config.Mirror != nil})
 	missing := log.Missing
 	if log.Missing > 0 {
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("up to %d messages are neither in its files nor in the log of its copies", log.Missing))
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("up to %d messages are neither in its files nor in its Raft log", log.Missing))
 	}
 	if err != nil {
 		missing++ // at least
-		si.from.Notes = append(si.from.Notes, fmt.Sprintf("the log of its copies cannot be read to its end: %v", err))
+		si.from.Notes = append(si.from.Notes, fmt.Sprintf("its Raft log cannot be read to its end: %v", err))
 	}
 	if err := si.finishLastMessage(); err != nil {
 		return err

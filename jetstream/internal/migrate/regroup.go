@@ -75,7 +75,7 @@ func NewRegrouper(opt RegroupOptions) *Regrouper {
 	p := &Regrouper{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), keptLogged: make(map[string]bool)}
 	var err error
 	if p.list, err = ReadNATSMeta(opt.FS, opt.Dir); err != nil {
-		opt.Log.Errorf("JetStream: the list of streams of the former cluster cannot be read: %v", err)
+		opt.Log.Errorf("JetStream: the meta group of the nats-server cluster cannot be read: %v", err)
 		p.list = nil
 	}
 	return p
@@ -230,7 +230,7 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 		p.mu.Unlock()
 	}
 	if err != nil {
-		p.opt.Log.Warnf("JetStream stream '%s > %s': the copy of a nats-server: %v", c.Account, c.Stream, err)
+		p.opt.Log.Warnf("JetStream stream '%s > %s': nats-server's replica: %v", c.Account, c.Stream, err)
 	}
 }
 
@@ -241,7 +241,7 @@ func (p *Regrouper) logKept(c *MigratedReplica, why string) {
 	p.keptLogged[c.Dir] = true
 	p.mu.Unlock()
 	if !before {
-		p.opt.Log.Errorf("JetStream stream '%s > %s': the copy that this server has taken over from a nats-server is not served, and stays in %s: %s", c.Account, c.Stream, c.Dir, why)
+		p.opt.Log.Errorf("JetStream stream '%s > %s': the replica that this server migrated from nats-server is not served, and stays in %s: %s", c.Account, c.Stream, c.Dir, why)
 	}
 }
 
@@ -257,16 +257,16 @@ func (p *Regrouper) removeReplaced() {
 			continue
 		case a.StreamConfig == nil: // the stream was deleted
 		case a.Migrated != nil && a.Migrated.Missing > 0:
-			p.logKept(c, "it may have messages that the copy which the stream began with had lost")
+			p.logKept(c, "it may have messages that were lost by the replica from which the stream was bootstrapped")
 			continue
 		case a.Migrated == nil || c.Compare(a.Migrated) > 0 || c.Last > a.Migrated.Last:
-			p.logKept(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was put together", c.Last))
+			p.logKept(c, fmt.Sprintf("it has messages up to %d that the others did not have when the stream was bootstrapped", c.Last))
 			continue
 		case !p.opt.Has(c.key(), c.Last):
 			continue
 		}
 		if err := p.removeReplica(c); err != nil {
-			p.opt.Log.Warnf("JetStream: remove %s, which this server has anew: %v", c.Dir, err)
+			p.opt.Log.Warnf("JetStream: remove %s, which a new replica has replaced: %v", c.Dir, err)
 		}
 		p.mu.Lock()
 		p.aside = slices.DeleteFunc(p.aside, func(x *MigratedReplica) bool { return x == c })
@@ -326,7 +326,7 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 	case q.Begin != nil:
 		if q.Begin.Copy = p.findReplica(q.Begin.Copy); q.Begin.Copy != nil {
 			if err := p.opt.Begin(q.Begin); err != nil {
-				p.opt.Log.Warnf("JetStream stream '%s > %s' does not begin yet: %v", q.Begin.Copy.Account, q.Begin.Copy.Stream, err)
+				p.opt.Log.Warnf("JetStream stream '%s > %s' cannot start yet: %v", q.Begin.Copy.Account, q.Begin.Copy.Stream, err)
 			}
 		}
 		return nil
@@ -361,5 +361,5 @@ func (p *Regrouper) keepDeletedReplica(c *MigratedReplica) {
 		return
 	}
 	p.RemoveWaiting(c)
-	p.opt.Log.Warnf("JetStream stream '%s > %s' was deleted in the former cluster while this server was away: it is not served, and kept in %s", c.Account, c.Stream, dir)
+	p.opt.Log.Warnf("JetStream stream '%s > %s' was deleted in the nats-server cluster while this server was away: it is not served, and kept in %s", c.Account, c.Stream, dir)
 }

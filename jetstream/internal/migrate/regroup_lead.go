@@ -85,8 +85,8 @@ func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 	}
 	p.logged = time.Now()
 	for k, a := range now {
-		p.opt.Log.Warnf("JetStream stream '%s > %s' of a former cluster waits: %s. Start midge on their folders; if they are gone for good, "+
-			"stop a server that has a copy, and \"midge store import DIR --alone %s\" takes that one", k.Account, k.Stream, a.why, k.Stream)
+		p.opt.Log.Warnf("JetStream stream '%s > %s' of a nats-server cluster waits: %s. Start midge on their store directories; if they are gone for good, "+
+			"stop a server that has a replica, and \"midge store import DIR --alone %s\" migrates that one", k.Account, k.Stream, a.why, k.Stream)
 	}
 }
 
@@ -136,7 +136,7 @@ func (p *Regrouper) beginStreams(streams map[string]*choice, listed map[string]b
 		begun++
 		b, err := p.planBeginning(c, list)
 		if err != nil {
-			p.opt.Log.Debugf("JetStream stream '%s > %s' does not begin yet: %v", c.Account, c.Stream, err)
+			p.opt.Log.Debugf("JetStream stream '%s > %s' cannot start yet: %v", c.Account, c.Stream, err)
 			continue
 		}
 		p.sendOrder(c.holder, &regroupRequest{Begin: b})
@@ -162,7 +162,7 @@ func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 		return
 	}
 	if err := p.opt.RPC.Request(server, RegroupMethod, q); err != nil {
-		p.opt.Log.Debugf("JetStream: ask %q about copies of a nats-server: %v", server, err)
+		p.opt.Log.Debugf("JetStream: ask %q about nats-server's replicas: %v", server, err)
 	}
 }
 

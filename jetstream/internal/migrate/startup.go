@@ -53,7 +53,7 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 	o.Progress = func(text string) {
 		text = "JetStream is " + text
 		if s.text.Swap(&text) == nil {
-			log.Noticef("JetStream has found streams of a nats-server and takes them over; the originals stay as they are")
+			log.Noticef("JetStream has found streams of a nats-server and is migrating them; the originals stay as they are")
 		}
 		if time.Since(logged) > logInterval {
 			logged = time.Now()
@@ -133,7 +133,7 @@ func (s *Startup) logResult(r *Result) {
 		log.Errorf("JetStream stream '%s > %s' of nats-server stays where it is and is not served: %v. \"midge store import %s --dry-run\" says more",
 			r.Account, r.Stream, r.Err, s.options.Dir)
 	case !r.Before:
-		log.Noticef("JetStream stream '%s > %s' was taken over from nats-server: %d messages, %d consumers. The original stays; what is written from now on is only here",
+		log.Noticef("JetStream stream '%s > %s' was migrated from nats-server: %d messages, %d consumers. The original stays; what is written from now on is only here",
 			r.Account, r.Stream, r.Messages, r.Consumers)
 	}
 	for _, n := range r.Notes {

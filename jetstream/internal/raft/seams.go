@@ -82,7 +82,7 @@ type UnsyncedAcker interface {
 }
 
 // ErrLater is returned by a machine whose result is not ready yet.
-var ErrLater = errors.New("the machine has the result later")
+var ErrLater = errors.New("the state machine returns the result later")
 
 // Transport takes frames to other servers. It may lose them, but keeps their order.
 type Transport interface {

@@ -151,7 +151,7 @@ func nextForMissing(want *meta.Assignment, have *Local) Step {
 	case have.Migrated && (want.Group == "" || want.BootstrapServer == have.Server):
 		return Step{} // jetstream/internal/migrate opens it
 	case have.Migrated:
-		return Step{QuarantineMigrated, "a replica of a former cluster is in its place"}
+		return Step{QuarantineMigrated, "a replica of a nats-server cluster is in its place"}
 	case have.Cause == NameTaken && want.Group == "": // it may have been assigned to this server's former name
 		return Step{Recover, "it is offline: " + have.Offline}
 	case have.Cause == NameTaken && want.Group != "":
@@ -194,7 +194,7 @@ func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
 	case want.Group == "" && want.ID != have.ID && !r.Removed:
 		return Step{Wait, "another stream of its name is open"}
 	case r.LeftOut || r.Group != want.Group:
-		return Step{Replace, "its group has gone on without the replica"}
+		return Step{Replace, "its group has continued without the replica"}
 	case !slices.Equal(r.Members, want.Members):
 		return Step{SetMembers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:

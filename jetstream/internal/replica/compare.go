@@ -34,7 +34,7 @@ func (rep *Replica) noteDifference(err error) error {
 	}
 	leader := rep.Leadership().Leader
 	rep.differs.Store(&difference{TotalsMismatch: *d, leader: leader, until: time.Now().Add(compareTimeout)})
-	rep.warn("the copy here differs from that of %s, which leads: it has %v, and the other %v", leader, d.Own, d.Leader)
+	rep.warn("the local replica differs from that of the leader %s: it has %v, and the other %v", leader, d.Own, d.Leader)
 	return nil
 }
 
@@ -91,17 +91,17 @@ func (rep *Replica) judgeDifference(d *difference) {
 	}
 	switch {
 	case 2*asLeader > voters:
-		rep.warn("most copies are like that of %s: the one here is replaced", d.leader)
+		rep.warn("most replicas match that of %s: the local one is replaced", d.leader)
 		rep.wrong.Store(true)
 	case 2*asThis > voters:
-		rep.warn("most copies are like the one here: that of %s is replaced", d.leader)
+		rep.warn("most replicas match the local one: that of %s is replaced", d.leader)
 		if rep.opt.Ask(d.leader, &catchup.Request{Group: rep.opt.Group, Wrong: true}, new(catchup.Response)) != nil {
 			return // again the next time
 		}
 	case silent > 0:
 		return
 	default:
-		rep.warn("no copy is like most others, and all stay: that of %s serves", d.leader)
+		rep.warn("no replica matches a majority, and all are kept: that of %s serves", d.leader)
 	}
 	d.settled = true
 }

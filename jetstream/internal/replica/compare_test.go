@@ -13,7 +13,7 @@ import (
 
 // A copy that has something else than the others is found, told of and replaced, whether it leads or not.
 func TestCopyThatDiffersIsReplaced(t *testing.T) {
-	for odd, says := range []string{"that of N0 is replaced", "the one here is replaced"} {
+	for odd, says := range []string{"that of N0 is replaced", "the local one is replaced"} {
 		synctest.Test(t, func(t *testing.T) {
 			x := &trio{t: t, answers: make(chan string, 100)}
 			for i := range x.sites {

@@ -97,6 +97,6 @@ func (rep *Replica) beginTakingLead(from *catchup.Forwarding) bool {
 	r := rep.newForwarding(from.ID, false)
 	rep.gate.change(func() { rep.gate.forwarding = r })
 	rep.Stream.RunBetweenTurns(false, func() { rep.machine.Divert(rep.gate.divert) }) // before it hears that it leads
-	rep.Stream.Env.Broker.Go("stream takes over", func() { rep.takeLead(r, from) })
+	rep.Stream.Env.Broker.Go("stream becomes leader", func() { rep.takeLead(r, from) })
 	return true
 }

@@ -40,7 +40,7 @@ func (rep *Replica) otherServers() (list []string, err error) {
 func (rep *Replica) reportFetched() {
 	if n := rep.fetched.Swap(0); n > 0 {
 		s := rep.Stream
-		s.Env.Log.Warnf("JetStream stream '%s > %s': messages are damaged on this server's disk: %d were read from other copies, which replace them",
+		s.Env.Log.Warnf("JetStream stream '%s > %s': messages are damaged on this server's disk: %d were read from other replicas, which replace them",
 			s.Env.Account.Name(), s.Name, n)
 	}
 }

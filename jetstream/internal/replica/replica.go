@@ -304,7 +304,7 @@ func (rep *Replica) closeFailed(err error) {
 		rep.err = err
 		rep.failed.Store(new(time.Now()))
 		s := rep.Stream
-		s.Env.Log.Errorf("JetStream stream '%s > %s': the copy on this server cannot go on, and is opened anew: %v", s.Env.Account.Name(), s.Name, err)
+		s.Env.Log.Errorf("JetStream stream '%s > %s': local replica failed, reopening it: %v", s.Env.Account.Name(), s.Name, err)
 		rep.opt.Groups.Host().Close(rep.opt.Group)
 	}
 }
@@ -494,7 +494,7 @@ func (rep *Replica) End(err error) {
 		if errors.Is(err, raft.ErrLeftOut) {
 			rep.leftOut.Store(true)
 			s := rep.Stream
-			s.Env.Log.Errorf("JetStream stream '%s > %s': it was rescued while this server was away, and has gone on without the copy here, which is put aside", s.Env.Account.Name(), s.Name)
+			s.Env.Log.Errorf("JetStream stream '%s > %s': it was rescued while this server was away, and has continued without the local replica, which is quarantined", s.Env.Account.Name(), s.Name)
 		}
 		rep.ended.Store(true)
 		rep.opt.Ended()

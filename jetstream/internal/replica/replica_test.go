@@ -398,7 +398,7 @@ func TestRottenMessageComesBack(t *testing.T) {
 			t.Errorf("the damaged message is read as %q, %v", r.Payload, err)
 		}
 		x.members[1].Maintain()
-		if log := x.logs[1].String(); !strings.Contains(log, "'APP > S': messages are damaged on this server's disk: 1 were read from other copies") {
+		if log := x.logs[1].String(); !strings.Contains(log, "'APP > S': messages are damaged on this server's disk: 1 were read from other replicas") {
 			t.Errorf("the log says\n%s", log)
 		}
 		s.Maintain()

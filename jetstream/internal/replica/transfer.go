@@ -41,7 +41,7 @@ func (rep *Replica) TransferLeadership(server string) error {
 	}
 	begun := make(chan error, 1)
 	rep.givers.Add(1)
-	rep.Stream.Env.Broker.Go("stream hands over", func() { rep.giveLead(server, begun) })
+	rep.Stream.Env.Broker.Go("stream transfers leadership", func() { rep.giveLead(server, begun) })
 	select {
 	case err := <-begun:
 		return err
@@ -59,7 +59,7 @@ func (rep *Replica) PrepareTransferTo(server string) {
 		return
 	}
 	rep.givers.Add(1)
-	rep.Stream.Env.Broker.Go("stream hands over", func() {
+	rep.Stream.Env.Broker.Go("stream transfers leadership", func() {
 		defer rep.transferring.Store(false)
 		rep.giveLead(server, make(chan error, 1))
 	})

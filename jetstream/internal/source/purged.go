@@ -113,7 +113,7 @@ func (src *Source) compareSubjects(body []byte) {
 		src.env.Log.Warnf("JetStream stream '%s > %s': %q has too many subjects to find out what was purged there while it could not be reached",
 			src.env.Account.Name(), src.env.Stream, src.config.Name)
 	} else if len(gone) > 0 {
-		src.env.Log.Warnf("JetStream stream '%s > %s': subjects that only this copy has: %d, such as %q. %q has purged or lost them while it could not be reached. "+
+		src.env.Log.Warnf("JetStream stream '%s > %s': subjects that only this stream has: %d, such as %q. %q has purged or lost them while it could not be reached. "+
 			"If they are meant to go: nats stream purge %s --subject SUBJECT",
 			src.env.Account.Name(), src.env.Stream, len(gone), gone[0], src.config.Name, src.env.Stream)
 	}

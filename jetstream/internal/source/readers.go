@@ -215,10 +215,10 @@ func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 		r.removeLocked(i)
 	case a.Error != nil:
 	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
-		r.giveUpLocked(i, "somebody else has made it")
+		r.giveUpLocked(i, "another client created it")
 	case a.PushBound: // perhaps just the deleted copy's interest, whose end has not propagated yet
 		if e.bound++; e.bound >= maxBound {
-			r.giveUpLocked(i, "somebody else reads by it")
+			r.giveUpLocked(i, "another client uses it")
 		}
 	default:
 		r.sendRequest(e, "DELETE")

@@ -334,7 +334,7 @@ func (src *Source) handleRefusal(err *api.Error) {
 
 // restart makes a source copy the new stream from its beginning.
 func (src *Source) restart() {
-	src.env.Log.Noticef("JetStream stream '%s > %s' copies a new stream %q from its beginning", src.env.Account.Name(), src.env.Stream, src.config.Name)
+	src.env.Log.Noticef("JetStream stream '%s > %s' sources a new stream %q from its beginning", src.env.Account.Name(), src.env.Stream, src.config.Name)
 	src.stream.RequireCommit()
 	src.stream.RemoveState(src.cursor.Name())
 	src.identity, src.seq = "", 0

@@ -16,7 +16,7 @@ type TotalsMismatch struct {
 
 // Error implements error.
 func (d *TotalsMismatch) Error() string {
-	return fmt.Sprintf("copy has %v, and its leader's %v", d.Own, d.Leader)
+	return fmt.Sprintf("replica has %v, and the leader %v", d.Own, d.Leader)
 }
 
 // withTotals fills in the leader's totals where a note asks for them, or drops that note if they

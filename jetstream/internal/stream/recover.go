@@ -94,7 +94,7 @@ func (s *Stream) recoverConsumer(dir, fileName string) error {
 		return err
 	}
 	if s.consumers[meta.Name] != nil {
-		return errors.New("it is in both folders, because an update was not finished")
+		return errors.New("it is in both directories, because an update was not finished")
 	}
 	c, err := consumer.Open(s, &s.consumerEnv, meta)
 	if err != nil {

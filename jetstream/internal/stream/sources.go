@@ -36,7 +36,7 @@ func (s *Stream) syncSources() {
 		}
 		src, err := source.New(s, &s.sourceEnv, cfg, mirror, s.lastTime)
 		if err != nil {
-			s.Env.Log.Errorf("JetStream stream '%s > %s' cannot copy from %q: %v", s.Env.Account.Name(), s.Name, cfg.Name, err)
+			s.Env.Log.Errorf("JetStream stream '%s > %s' cannot source from %q: %v", s.Env.Account.Name(), s.Name, cfg.Name, err)
 			return
 		}
 		s.sources = append(s.sources, src)

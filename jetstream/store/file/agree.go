@@ -172,7 +172,7 @@ func (s *Store) rollback() error {
 		return err
 	}
 	// The group does not know, until the copy is opened anew.
-	return s.fail(fmt.Errorf("of %d changes that were agreed on, %d can be read back", agreed, s.applied))
+	return s.fail(fmt.Errorf("of %d committed changes, %d can be read back", agreed, s.applied))
 }
 
 // Apply does what Changes has returned on another server, and commits it. Nothing may be
@@ -182,7 +182,7 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if len(s.ahead) > 0 || s.batch.dirty {
-		return errors.New("redo changes: others are under way")
+		return errors.New("apply changes: others are uncommitted")
 	}
 	v := store.Varints{Rest: changes}
 	stream, c, ok := format.ReadChangesHead(&v)

@@ -238,7 +238,7 @@ func Quarantine(fs vfs.FS, dir string) (string, error) {
 		if _, err := fs.List(to); errors.Is(err, vfs.ErrNotExist) {
 			return to, fs.Rename(dir, to)
 		} else if err != nil {
-			return "", fmt.Errorf("set journal aside: %w", err)
+			return "", fmt.Errorf("quarantine journal: %w", err)
 		}
 	}
 }
