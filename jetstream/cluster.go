@@ -207,7 +207,7 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	if a := ce.assignments.Live(acc.name, s.Name); a != nil && a.ID == entry.ID {
 		entry, offered = *a.Record, false
 	} else if rep := acc.replica(s); rep != nil { // the list has been replaced
-		entry.Group, entry.Identity = rep.Group(), s.Messages.(*file.Store).Identity()
+		entry.Group, entry.Identity = rep.Group(), s.FileStore().Identity()
 		for _, c := range rep.Progress() {
 			entry.Members = append(entry.Members, c.Server)
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
 // Copies are created, moved and removed by changing the stream's members in the list. The stream's
@@ -57,8 +56,8 @@ func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.Stream
 	entry := *a.Record
 	entry.Members, entry.Origin = servers, from
 	if entry.Group == "" && !slices.Equal(servers, a.Members) {
-		messages, ok := s.Messages.(*file.Store)
-		if !ok {
+		messages := s.FileStore()
+		if messages == nil {
 			return errNeedsDir
 		}
 		// Use a new name: some server may still have the stream's previous group.

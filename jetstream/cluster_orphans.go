@@ -14,7 +14,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
@@ -210,7 +209,7 @@ func (acc *account) findOrphan(name string) (*orphan, error) {
 	state := s.Messages.State()
 	o := &orphan{
 		Server: acc.engine.opts.ServerName, Created: m.Created, LastSeq: state.LastSeq, Applied: state.Applied,
-		config: m.Config, group: m.Group, identity: s.Messages.(*file.Store).Identity(),
+		config: m.Config, group: m.Group, identity: s.FileStore().Identity(),
 	}
 	if err := acc.closeUnstarted(s); err != nil {
 		return nil, err

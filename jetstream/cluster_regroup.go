@@ -10,7 +10,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
@@ -64,7 +63,7 @@ func (ce *clusterEngine) beginMigrated(b *migrate.Beginning) error {
 	}
 	entry := &meta.Record{
 		ID: c.ID, Members: b.Servers, Created: s.Created, BootstrapServer: ce.engine.opts.ServerName, Group: "S-" + c.ID,
-		Identity: s.Messages.(*file.Store).Identity(), Migrated: &c.Migrated,
+		Identity: s.FileStore().Identity(), Migrated: &c.Migrated,
 	}
 	if err := ce.registrar.Assign(acc.name, entry, m.Config, true); err != nil {
 		s.ReturnQuota()

@@ -14,7 +14,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
@@ -50,7 +49,7 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 	if ce == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
-	entry := &meta.Record{ID: identity(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.Messages.(*file.Store).Identity()}
+	entry := &meta.Record{ID: identity(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.FileStore().Identity()}
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil { // it would be served after a restart
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -148,6 +147,6 @@ func (acc *account) recoverStream(dir string) error {
 	}
 	acc.registerStream(s)
 	err = s.Call(s.Resume)
-	s.Messages.(*file.Store).CloseIdleFiles() // thousands of streams are opened before any is used
+	s.FileStore().CloseIdleFiles() // thousands of streams are opened before any is used
 	return err
 }

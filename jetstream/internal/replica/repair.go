@@ -5,13 +5,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
 // repairFromPeers sets the store up to fetch messages that are damaged on disk from other copies.
 func (rep *Replica) repairFromPeers() {
 	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, Ask: rep.opt.Ask}
-	rep.Stream.Messages.(*file.Store).HealFrom(func(seq uint64, into *store.Record) error {
+	rep.Stream.FileStore().HealFrom(func(seq uint64, into *store.Record) error {
 		err := fetcher.Fetch(seq, into)
 		if err == nil {
 			rep.fetched.Add(1)
@@ -78,7 +77,7 @@ func (r *Registry) Answer(q *catchup.Request) *catchup.Response {
 		return &catchup.Response{Replies: rep.pulls.answer(q.Pulls)}
 	}
 	if rep != nil {
-		return catchup.Serve(rep.Stream.Messages.(*file.Store), q)
+		return catchup.Serve(rep.Stream.FileStore(), q)
 	}
 	return &catchup.Response{}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -106,7 +105,7 @@ func (s *Stream) release(index uint64) error {
 	agreed, last := s.committed, s.lastCommitted
 	s.noteCommitted(index)
 	s.publisher.EndBatch() // the journal has it, so replies need not wait for the file
-	if err := s.Messages.(*file.Store).Release(index); err != nil {
+	if err := s.FileStore().Release(index); err != nil {
 		s.committed, s.lastCommitted = agreed, last
 		return err
 	}

@@ -51,7 +51,7 @@ func (s *Stream) TakeErasure() uint64 { return s.maintenance.erased.index.Swap(0
 
 // scheduleSweep begins a sweep after a snapshot was installed, unless the files hold nothing removed.
 func (s *Stream) scheduleSweep() error {
-	if !s.Messages.(*file.Store).HoldsRemoved() {
+	if !s.FileStore().HoldsRemoved() {
 		return nil
 	}
 	e := &s.maintenance.erased
@@ -85,7 +85,7 @@ func (s *Stream) sweepIfDue() {
 		return
 	}
 	s.maintenance.pace.NoteActive()
-	done, err := s.Messages.(*file.Store).Sweep(pass)
+	done, err := s.FileStore().Sweep(pass)
 	if !errors.Is(err, store.ErrUncommitted) {
 		s.logFailure(err) // the next tick tries again
 	}

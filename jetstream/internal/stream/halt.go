@@ -1,7 +1,5 @@
 package stream
 
-import "github.com/midge-nats/midge/jetstream/store/file"
-
 // A panic in a turn may leave the stream, its consumers and its store half changed. So the stream
 // halts as if the process had been killed: nothing more is committed, nothing that waits is
 // acknowledged, and the store is closed without a write. The host then opens it from disk, where
@@ -14,7 +12,7 @@ func (s *Stream) guard(turn func()) bool {
 	if err == nil {
 		return true
 	}
-	if f, ok := s.Messages.(*file.Store); ok {
+	if f := s.FileStore(); f != nil {
 		f.Abandon(err)
 	}
 	s.halted = err

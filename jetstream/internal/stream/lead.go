@@ -10,7 +10,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -156,7 +155,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]note, error) {
 	}
 	var came []idRow
 	if err == nil && len(changes) > 0 {
-		err = s.Messages.(*file.Store).Apply(index, changes, func(m *store.Record) { came = appendID(came, m) })
+		err = s.FileStore().Apply(index, changes, func(m *store.Record) { came = appendID(came, m) })
 	}
 	for _, n := range notes {
 		if err == nil && n.Kind == noteConfig {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
 // lazyCommit is how long deliveries and unconfirmed acknowledgements may wait
@@ -79,7 +78,7 @@ const flushDelay = 5 * time.Millisecond
 
 // flushNow hands what an async stream has committed to the operating system.
 func (s *Stream) flushNow() {
-	if f, ok := s.Messages.(*file.Store); ok && s.failed.Load() == nil {
+	if f := s.FileStore(); f != nil && s.failed.Load() == nil {
 		s.noteMaintenance(f.Flush())
 	}
 }

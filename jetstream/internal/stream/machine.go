@@ -12,7 +12,6 @@ import (
 	"github.com/midge-nats/midge/internal/base/queue"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
@@ -42,7 +41,7 @@ type StateMachine struct {
 // another copy must then lead.
 func (s *Stream) Replicate(group Proposer, fail func(error)) (*StateMachine, error) {
 	err := s.stopLeading(s.commitChanges)
-	s.log, s.events, s.giveUp = groupLog{Messages: s.Messages.(*file.Store), Proposer: group}, queue.New[func()](maxEvents), fail
+	s.log, s.events, s.giveUp = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxEvents), fail
 	return &StateMachine{stream: s}, err
 }
 
@@ -243,7 +242,7 @@ func (sm *StateMachine) Follow() error {
 	if !sm.stream.isLeading() {
 		return nil
 	}
-	err := sm.stream.stopLeading(sm.stream.Messages.(*file.Store).Rollback)
+	err := sm.stream.stopLeading(sm.stream.FileStore().Rollback)
 	sm.stream.broken = cmp.Or(sm.stream.broken, err)
 	return err
 }
@@ -261,7 +260,7 @@ const (
 
 // Snapshot returns a part of the state for a copy that lacks what the group's log has forgotten.
 func (sm *StateMachine) Snapshot(index uint64, ask []byte) (part []byte, err error) {
-	s, messages := sm.stream, sm.stream.Messages.(*file.Store)
+	s, messages := sm.stream, sm.stream.FileStore()
 	defer func() { s.must = s.pause.Note(err, s.inbox.signal) || s.must }() // also what nobody waits for
 	switch {
 	case ask == nil:
@@ -314,7 +313,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		s.unsubscribe()
 		sm.target, sm.begun, sm.current = catchup.Receiver{}, false, false
 		s.dedupe = msgIDs{Window: s.dedupe.Window}
-		if err = s.Messages.(*file.Store).BeginImage(); err == nil {
+		if err = s.FileStore().BeginImage(); err == nil {
 			s.snapshots.Add(1) // its position is 0 by now, and nothing is removed yet
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}
@@ -328,7 +327,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if part[0] == partNotes {
 		return sm.installNotes(part[1:])
 	}
-	ask, err = sm.target.InstallSnapshot(s.Messages.(*file.Store), index, part[1:], !sm.begun, func(*store.Record) {})
+	ask, err = sm.target.InstallSnapshot(s.FileStore(), index, part[1:], !sm.begun, func(*store.Record) {})
 	sm.begun = true
 	s.countUsage()
 	if err != nil || ask != nil {

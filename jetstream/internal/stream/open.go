@@ -107,7 +107,7 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		s.Env.Host.AddUsage(s.Config(), -used)
 		s.Env.Host.AddUsage(cfg, used)
 	}
-	if f, ok := s.Messages.(*file.Store); ok {
+	if f := s.FileStore(); f != nil {
 		f.SetCompress(cfg.Compression == api.S2Compression)
 	}
 	s.dedupe.Window = cfg.Duplicates

@@ -81,8 +81,8 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 // jumpTo begins a new segment at a sequence that is far ahead. A backup may state any sequences,
 // and those within one segment take memory.
 func (s *Stream) jumpTo(next uint64) error {
-	f, ok := s.Messages.(*file.Store)
-	if !ok || next <= f.State().LastSeq+file.MaxGap {
+	f := s.FileStore()
+	if f == nil || next <= f.State().LastSeq+file.MaxGap {
 		return nil
 	}
 	if err := s.change().Skip(next); err != nil {

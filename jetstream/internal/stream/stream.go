@@ -250,7 +250,7 @@ func (s *Stream) isStuck() bool {
 	if draining && !s.hasUncommitted() {
 		s.drain.NoteDone()
 	}
-	return s.must || draining || s.pause.Active() || s.committed < s.index && s.Messages.(*file.Store).IsSegmentFull()
+	return s.must || draining || s.pause.Active() || s.committed < s.index && s.FileStore().IsSegmentFull()
 }
 
 // waitForGroup frees busy for a stream that is stuck. Its timers and consumers wait too: the next event of
@@ -460,3 +460,9 @@ func (s *Stream) Quit() <-chan struct{} { return s.quit }
 
 // ReturnQuota subtracts the stream's bytes from the account's usage.
 func (s *Stream) ReturnQuota() { s.Env.Host.AddUsage(s.Config(), -s.used.Swap(0)) }
+
+// FileStore returns Messages as a file store, or nil if the stream is in memory.
+func (s *Stream) FileStore() *file.Store {
+	f, _ := s.Messages.(*file.Store)
+	return f
+}
