@@ -45,15 +45,15 @@ type account struct {
 	limits  api.AccountLimits
 	tiers   Tiers // nil for none; limits are those of R1 otherwise
 	streams map[string]*stream.Stream
-	offline map[string]string // streams that are not served, and why
-	foreign []string          // what is in the account's folder and not midge's, and why it is left alone
+	offline map[string]error // streams that are not served, and why
+	foreign []string         // what is in the account's folder and not midge's, and why it is left alone
 	subs    []*core.Subscription
 }
 
 func newAccount(e *Engine, ca *core.Account) *account {
 	acc := &account{
 		engine: e, core: ca, name: ca.Name(), limits: api.Unlimited, quit: make(chan struct{}),
-		streams: make(map[string]*stream.Stream), offline: make(map[string]string),
+		streams: make(map[string]*stream.Stream), offline: make(map[string]error),
 	}
 	o := &e.opts
 	acc.streamEnv = &stream.Env{

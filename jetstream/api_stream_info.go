@@ -51,7 +51,7 @@ func streamList(r *request, resp *api.StreamListResponse) *api.Error {
 		if resp.Offline == nil {
 			resp.Offline = make(map[string]string)
 		}
-		resp.Offline[name] = why
+		resp.Offline[name] = why.Error()
 		resp.Missing = append(resp.Missing, name)
 	}
 	slices.Sort(resp.Missing)

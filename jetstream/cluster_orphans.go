@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -92,7 +93,7 @@ func (acc *account) listUnassigned() []string {
 	acc.mu.RLock()
 	offline := maps.Clone(acc.offline)
 	acc.mu.RUnlock()
-	maps.DeleteFunc(offline, func(_, why string) bool { return why != errNotAssigned.Error() })
+	maps.DeleteFunc(offline, func(_ string, why error) bool { return !errors.Is(why, errNotAssigned) })
 	return slices.Sorted(maps.Keys(offline))
 }
 
@@ -164,14 +165,14 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	defer acc.change.Unlock()
 	r := &orphanReport{Orphans: make(map[string]*orphan), Others: make(map[string]time.Time)}
 	for _, name := range q.Streams {
-		why := acc.offlineReason(name)
+		why := acc.offlineError(name)
 		if s := acc.stream(name); s != nil {
 			r.Others[name] = s.Created
 			continue
-		} else if why == "" {
+		} else if why == nil {
 			continue
 		}
-		if why == errNotAssigned.Error() {
+		if errors.Is(why, errNotAssigned) {
 			o, err := acc.findOrphan(name)
 			if err != nil {
 				acc.takeOffline(name, err)
@@ -227,7 +228,7 @@ func (acc *account) assignOrphan(o *orphan, servers []string) {
 	name, e := o.config.Name, acc.engine
 	acc.change.Lock()
 	defer acc.change.Unlock()
-	if acc.offlineReason(name) != errNotAssigned.Error() || !o.isUnassigned(acc.assignment(name)) || !e.isStarted() {
+	if !errors.Is(acc.offlineError(name), errNotAssigned) || !o.isUnassigned(acc.assignment(name)) || !e.isStarted() {
 		return
 	}
 	// A replica that names another group than its assignment would be quarantined. And the new group has

@@ -112,10 +112,14 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 	}
 	have.Unconfirmed, have.Withdrawn = acc.unconfirmed(k.Stream) != nil, p.isAbandonedCreate(k, want)
 	have.Migrated = p.regroup.HasWaiting(k)
-	switch have.Offline = acc.offlineReason(k.Stream); have.Offline {
-	case errTaken.Error():
+	why := acc.offlineError(k.Stream)
+	if why != nil {
+		have.Offline = why.Error()
+	}
+	switch {
+	case errors.Is(why, errTaken):
 		have.Cause = reconcile.NameTaken
-	case errNotAssigned.Error():
+	case errors.Is(why, errNotAssigned):
 		have.Cause = reconcile.Unassigned
 	}
 	s := acc.stream(k.Stream)

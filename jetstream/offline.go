@@ -18,6 +18,14 @@ import (
 // offlineReason returns why a stream that exists is not served, "" if it is served or
 // does not exist.
 func (acc *account) offlineReason(name string) string {
+	if err := acc.offlineError(name); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// offlineError returns the error that took a stream offline, or nil.
+func (acc *account) offlineError(name string) error {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
 	return acc.offline[name]
@@ -26,8 +34,9 @@ func (acc *account) offlineReason(name string) string {
 // takeOffline notes that a stream is not served.
 func (acc *account) takeOffline(name string, why error) {
 	acc.mu.Lock()
-	known := acc.offline[name] == why.Error()
-	acc.offline[name] = why.Error()
+	old := acc.offline[name]
+	known := old != nil && old.Error() == why.Error() // the same text is logged once
+	acc.offline[name] = why
 	acc.mu.Unlock()
 	if !known {
 		acc.engine.log.Errorf("JetStream stream '%s > %s' is offline: %v", acc.name, name, why)
