@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -30,19 +31,13 @@ type standbyOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // of its streams
-	Log    standbyLogger
+	Log    core.Logger
 	// Claimed is called when Claim has changed; it must not block.
 	Claimed func()
 	// InUse reports whether the list of streams that this server shares with others is in use; nil for
 	// a server that shares none. SharedBefore is set if it ever was.
 	InUse        func() bool
 	SharedBefore bool
-}
-
-// standbyLogger logs what an operator has to know.
-type standbyLogger interface {
-	Warnf(format string, v ...any)
-	Errorf(format string, v ...any)
 }
 
 // standbyFileName is the file with the record, in the folder of streams.

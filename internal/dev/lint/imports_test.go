@@ -83,7 +83,7 @@ var graph = []layer{
 	{packages: js("meta"), may: join(js("catchup"), "jetstream/api", "jetstream/store/...")},
 	{packages: js("reconcile"), may: join(js("meta"), "jetstream/api")},
 	{packages: js("rpc"), may: join(helpers, "core", "protocol", "jetstream/api")},
-	{packages: js("cluster"), may: slices.Concat(helpers, js("meta", "raft/...", "rpc"), stored)},
+	{packages: js("cluster"), may: slices.Concat(helpers, js("meta", "raft/...", "rpc"), stored, []string{"core"})},
 
 	// Consumers and sources know their stream as an interface, and a stream knows its account as one.
 	{packages: js("events"), may: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
@@ -52,14 +53,7 @@ type Options struct {
 	// SetBack is called when this server's disk turns out to be an old copy: the site has to be closed
 	// and reopened, as a new member. SetBack must not wait for that.
 	SetBack func()
-	Log     Logger
-}
-
-// Logger logs what an operator has to know.
-type Logger interface {
-	Noticef(format string, v ...any)
-	Warnf(format string, v ...any)
-	Errorf(format string, v ...any)
+	Log     core.Logger
 }
 
 // Node is this server's part in a system whose servers keep one list of streams. Its methods

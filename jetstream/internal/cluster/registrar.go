@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -24,12 +25,6 @@ const (
 	UnassignMethod = "strike" // unassignRequest
 )
 
-// registrarLogger logs failures.
-type registrarLogger interface {
-	Debugf(format string, v ...any)
-	Warnf(format string, v ...any)
-}
-
 // Registrar is one server's access to the list. Any goroutine may call its methods.
 type Registrar struct {
 	// Immutable after construction; all are required.
@@ -39,7 +34,7 @@ type Registrar struct {
 	RPC     *rpc.Endpoint
 	Placer  *Placer
 	Dedupe  *rpc.Dedupe
-	Log     registrarLogger
+	Log     core.Logger
 	// Blocks reports whether a stream of a former cluster is about to take the name of a new one.
 	Blocks func(k meta.Key, id string) bool
 	// Admit returns an error if an account's limits leave no room for a new stream.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
@@ -23,7 +24,7 @@ type RegroupOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // of its streams
-	Log    Logger
+	Log    core.Logger
 	// State returns what is known of the list of streams, and Streams has it.
 	State   func() *cluster.State
 	Streams *meta.Assignments
@@ -38,14 +39,6 @@ type RegroupOptions struct {
 	Ready func() bool
 	// Has reports whether this server's copy of a stream has everything, up to a sequence at least.
 	Has func(k meta.Key, last uint64) bool
-}
-
-// Logger logs what an operator has to know.
-type Logger interface {
-	Noticef(format string, v ...any)
-	Warnf(format string, v ...any)
-	Errorf(format string, v ...any)
-	Debugf(format string, v ...any)
 }
 
 // Regrouper is this server's part in putting streams together. Its methods may be called by any
