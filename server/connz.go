@@ -1,10 +1,6 @@
 package server
 
-import (
-	"time"
-
-	"github.com/nats-io/jwt/v2"
-)
+import "github.com/midge-nats/midge/internal/monitor"
 
 // ConnState selects connections by whether they are open.
 type ConnState int
@@ -53,102 +49,24 @@ type ConnzOptions struct {
 	FilterSubject       string    `json:"filter_subject"`
 }
 
-// Connz lists client connections.
-type Connz struct {
-	ID       string      `json:"server_id"`
-	Now      time.Time   `json:"now"`
-	NumConns int         `json:"num_connections"`
-	Total    int         `json:"total"`
-	Offset   int         `json:"offset"`
-	Limit    int         `json:"limit"`
-	Conns    []*ConnInfo `json:"connections"`
-}
+// Connz lists client connections: Conns has NumConns of the Total that the options select.
+type Connz = monitor.Connz
 
-// ConnInfo is one connection.
-type ConnInfo struct {
-	Cid            uint64         `json:"cid"`
-	Kind           string         `json:"kind,omitempty"`
-	Type           string         `json:"type,omitempty"`
-	IP             string         `json:"ip"`
-	Port           int            `json:"port"`
-	Start          time.Time      `json:"start"`
-	LastActivity   time.Time      `json:"last_activity"`
-	Stop           *time.Time     `json:"stop,omitempty"`
-	Reason         string         `json:"reason,omitempty"`
-	RTT            string         `json:"rtt,omitempty"`
-	Uptime         string         `json:"uptime"`
-	Idle           string         `json:"idle"`
-	Pending        int            `json:"pending_bytes"`
-	InMsgs         int64          `json:"in_msgs"`
-	OutMsgs        int64          `json:"out_msgs"`
-	InBytes        int64          `json:"in_bytes"`
-	OutBytes       int64          `json:"out_bytes"`
-	Stalls         int64          `json:"stalls,omitempty"`
-	NumSubs        uint32         `json:"subscriptions"`
-	Name           string         `json:"name,omitempty"`
-	Lang           string         `json:"lang,omitempty"`
-	Version        string         `json:"version,omitempty"`
-	TLSVersion     string         `json:"tls_version,omitempty"`
-	TLSCipher      string         `json:"tls_cipher_suite,omitempty"`
-	TLSPeerCerts   []*TLSPeerCert `json:"tls_peer_certs,omitempty"`
-	TLSFirst       bool           `json:"tls_first,omitempty"`
-	AuthorizedUser string         `json:"authorized_user,omitempty"`
-	Account        string         `json:"account,omitempty"`
-	Subs           []string       `json:"subscriptions_list,omitempty"`
-	SubsDetail     []SubDetail    `json:"subscriptions_list_detail,omitempty"`
-	JWT            string         `json:"jwt,omitempty"`
-	IssuerKey      string         `json:"issuer_key,omitempty"`
-	NameTag        string         `json:"name_tag,omitempty"`
-	Tags           jwt.TagList    `json:"tags,omitempty"`
-}
+// ConnInfo is one connection: its Cid, address, traffic and, if asked for, its user and subscriptions.
+type ConnInfo = monitor.ConnInfo
 
 // TLSPeerCert is a client's certificate.
-type TLSPeerCert struct {
-	Subject          string `json:"subject,omitempty"`
-	SubjectPKISha256 string `json:"spki_sha256,omitempty"`
-	CertSha256       string `json:"cert_sha256,omitempty"`
-}
+type TLSPeerCert = monitor.TLSPeerCert
 
-// SubDetail is one subscription.
-type SubDetail struct {
-	Account    string `json:"account,omitempty"`
-	AccountTag string `json:"account_tag,omitempty"`
-	Subject    string `json:"subject"`
-	Queue      string `json:"qgroup,omitempty"`
-	Sid        string `json:"sid"`
-	Msgs       int64  `json:"msgs"`
-	Max        int64  `json:"max,omitempty"`
-	Cid        uint64 `json:"cid"`
-}
+// SubDetail is one subscription: Subject, Queue, Sid, the Cid of its connection and the Msgs delivered.
+type SubDetail = monitor.SubDetail
 
-// SubszOptions are the options of Subsz.
-type SubszOptions struct {
-	Offset        int    `json:"offset"`
-	Limit         int    `json:"limit"`
-	Subscriptions bool   `json:"subscriptions"`
-	Account       string `json:"account,omitempty"`
-	Test          string `json:"test,omitempty"` // list only subscriptions that match this subject
-}
+// SubszOptions are the options of Subsz: Subscriptions lists them, from Offset up to Limit, of one
+// Account or all, and only those that match the subject Test if it is set.
+type SubszOptions = monitor.SubszOptions
 
-// Subsz describes the subscriptions of a server.
-type Subsz struct {
-	ID  string    `json:"server_id"`
-	Now time.Time `json:"now"`
-	*SublistStats
-	Total  int         `json:"total"`
-	Offset int         `json:"offset"`
-	Limit  int         `json:"limit"`
-	Subs   []SubDetail `json:"subscriptions_list,omitempty"`
-}
+// Subsz describes the subscriptions of a server: SublistStats and, if asked for, the list Subs.
+type Subsz = monitor.Subsz
 
 // SublistStats are the statistics of the subscription index.
-type SublistStats struct {
-	NumSubs      uint32  `json:"num_subscriptions"`
-	NumCache     uint32  `json:"num_cache"`
-	NumInserts   uint64  `json:"num_inserts"`
-	NumRemoves   uint64  `json:"num_removes"`
-	NumMatches   uint64  `json:"num_matches"`
-	CacheHitRate float64 `json:"cache_hit_rate"`
-	MaxFanout    uint32  `json:"max_fanout"`
-	AvgFanout    float64 `json:"avg_fanout"`
-}
+type SublistStats = monitor.SublistStats

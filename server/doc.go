@@ -14,6 +14,11 @@
 // works inside a testing/synctest bubble. Package test has the shortest way to run one in
 // a test.
 //
+// Many types are aliases. go doc lists the fields of options in package conf, and those of
+// monitoring pages in internal/monitor:
+//
+//	go doc github.com/midge-nats/midge/internal/monitor.ConnInfo
+//
 // Construction is pure: NewServer opens nothing. Start binds every listener
 // before it serves any. Shutdown is the reverse, and waits for every goroutine.
 package server

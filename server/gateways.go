@@ -168,13 +168,13 @@ func (s *Server) gatewayState() *monitor.GatewayState {
 	}
 	opts := s.getOpts()
 	g := &opts.Gateway
-	st := &monitor.GatewayState{Info: monitor.GatewayInfo{
+	st := &monitor.GatewayState{Info: monitor.GatewayOptsVarz{
 		Name: g.Name, Host: g.Host, Port: s.gateways.Port(), AuthTimeout: g.AuthTimeout, TLSTimeout: g.TLSTimeout,
 		TLSRequired: g.TLSConfig != nil, TLSVerify: g.TLSConfig != nil, Advertise: g.Advertise,
 		ConnectRetries: g.ConnectRetries, RejectUnknown: g.RejectUnknown,
 	}}
 	for _, r := range g.Gateways {
-		remote := monitor.RemoteGatewayInfo{Name: r.Name, TLSTimeout: r.TLSTimeout}
+		remote := monitor.RemoteGatewayOptsVarz{Name: r.Name, TLSTimeout: r.TLSTimeout}
 		for _, u := range r.URLs {
 			remote.URLs = append(remote.URLs, u.Host)
 		}
@@ -183,9 +183,11 @@ func (s *Server) gatewayState() *monitor.GatewayState {
 	for _, c := range s.gateways.Outbound() {
 		link := gatewayLink(c)
 		link.Held = c.EachInterest
-		link.Accounts = func() (list []monitor.GatewayAccount) {
+		link.Accounts = func() (list []*monitor.AccountGatewayz) {
 			for _, a := range c.Accounts() {
-				list = append(list, monitor.GatewayAccount{Name: a.Name, Mode: a.Mode, NumSubs: a.Plain + a.Queues, NumQueueSubs: a.Queues})
+				list = append(list, &monitor.AccountGatewayz{
+					Name: a.Name, InterestMode: a.Mode, TotalSubscriptions: a.Plain + a.Queues, NumQueueSubscriptions: a.Queues,
+				})
 			}
 			return list
 		}
@@ -193,9 +195,9 @@ func (s *Server) gatewayState() *monitor.GatewayState {
 	}
 	for _, c := range s.gateways.Inbound() {
 		link := gatewayLink(c)
-		link.Accounts = func() (list []monitor.GatewayAccount) {
+		link.Accounts = func() (list []*monitor.AccountGatewayz) {
 			for _, name := range c.SentAccounts() {
-				list = append(list, monitor.GatewayAccount{Name: name, Mode: gateway.InterestOnly})
+				list = append(list, &monitor.AccountGatewayz{Name: name, InterestMode: gateway.InterestOnly})
 			}
 			return list
 		}

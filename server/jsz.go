@@ -3,6 +3,7 @@ package server
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -92,32 +93,13 @@ type StreamState struct {
 	Consumers   int               `json:"consumer_count"`
 }
 
-// HealthzOptions are the options of Healthz.
-type HealthzOptions struct {
-	JSEnabledOnly bool   `json:"js-enabled-only,omitempty"`
-	JSServerOnly  bool   `json:"js-server-only,omitempty"`
-	JSMetaOnly    bool   `json:"js-meta-only,omitempty"`
-	Account       string `json:"account,omitempty"`
-	Stream        string `json:"stream,omitempty"`
-	Consumer      string `json:"consumer,omitempty"`
-	Details       bool   `json:"details,omitempty"`
-}
+// HealthzOptions are the options of Healthz. JSEnabledOnly, JSServerOnly and JSMetaOnly narrow the
+// check, Account, Stream and Consumer name what to check, and Details lists every problem.
+type HealthzOptions = monitor.HealthzOptions
 
 // HealthStatus is the health of a server, or of one of its accounts, streams or consumers.
-type HealthStatus struct {
-	Status     string         `json:"status"`
-	StatusCode int            `json:"status_code,omitempty"`
-	Error      string         `json:"error,omitempty"`
-	Errors     []HealthzError `json:"errors,omitempty"`
-	// Notices are conditions worth knowing that are no errors, with Details only.
-	Notices []HealthzError `json:"notices,omitempty"`
-}
+// Status is "ok", or Error says why not; with Details, Errors and Notices do.
+type HealthStatus = monitor.HealthStatus
 
 // HealthzError is one problem.
-type HealthzError struct {
-	Type     string `json:"type"`
-	Account  string `json:"account,omitempty"`
-	Stream   string `json:"stream,omitempty"`
-	Consumer string `json:"consumer,omitempty"`
-	Error    string `json:"error,omitempty"`
-}
+type HealthzError = monitor.HealthzError

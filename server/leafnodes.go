@@ -188,29 +188,32 @@ func signWithSeed(seed string, nonce []byte) (_, public, sig string, err error) 
 }
 
 // leafnodeList describes the leafnodes for monitoring.
-func (s *Server) leafnodeList() []*monitor.LeafnodeInfo {
-	var list []*monitor.LeafnodeInfo
+func (s *Server) leafnodeList() []*monitor.LeafInfo {
+	var list []*monitor.LeafInfo
 	for _, c := range s.leafnodes.Peers() {
 		l := s.monitor.DescribeLeafnode(c.Core())
-		l.Account, l.Isolated, l.Compression = c.Account().Name(), c.Isolated(), c.Compression()
+		l.Account, l.IsIsolated, l.Compression = c.Account().Name(), c.Isolated(), c.Compression()
 		list = append(list, l)
 	}
 	return list
 }
 
 // leafInfo describes listener and remotes for monitoring.
-func (s *Server) leafInfo() monitor.LeafInfo {
+func (s *Server) leafInfo() monitor.LeafNodeOptsVarz {
 	l := &s.getOpts().LeafNode
 	if l.Port == 0 && len(l.Remotes) == 0 {
-		return monitor.LeafInfo{}
+		return monitor.LeafNodeOptsVarz{}
 	}
-	i := monitor.LeafInfo{Host: l.Host, AuthTimeout: l.AuthTimeout, TLSTimeout: l.TLSTimeout, TLSRequired: l.TLSConfig != nil,
-		TLSVerify: l.TLSConfig != nil && l.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert, OCSPPeer: l.TLSBlock.VerifiesOCSP()}
+	i := monitor.LeafNodeOptsVarz{Host: l.Host, AuthTimeout: l.AuthTimeout, TLSTimeout: l.TLSTimeout, TLSRequired: l.TLSConfig != nil,
+		TLSVerify: l.TLSConfig != nil && l.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert, TLSOCSPPeerVerify: l.TLSBlock.VerifiesOCSP()}
 	if l.Port != 0 {
 		i.Port = s.leafnodes.Port()
 	}
 	for _, r := range l.Remotes {
-		info := monitor.LeafRemoteInfo{LocalAccount: cmp.Or(r.LocalAccount, core.GlobalAccount), TLSTimeout: r.TLSTimeout, OCSPPeer: r.TLSBlock.VerifiesOCSP()}
+		info := monitor.RemoteLeafOptsVarz{
+			LocalAccount: cmp.Or(r.LocalAccount, core.GlobalAccount), TLSTimeout: r.TLSTimeout,
+			TLSOCSPPeerVerify: r.TLSBlock.VerifiesOCSP(),
+		}
 		if r.TLSConfig != nil {
 			info.TLSTimeout = cmp.Or(r.TLSTimeout, conf.DefaultTLSTimeout)
 		}
@@ -218,7 +221,7 @@ func (s *Server) leafInfo() monitor.LeafInfo {
 			info.URLs = append(info.URLs, u.Host)
 		}
 		if len(r.DenyExports)+len(r.DenyImports) > 0 {
-			info.Deny = &monitor.LeafDeny{Exports: r.DenyExports, Imports: r.DenyImports}
+			info.Deny = &monitor.DenyRules{Exports: r.DenyExports, Imports: r.DenyImports}
 		}
 		i.Remotes = append(i.Remotes, info)
 	}

@@ -1,6 +1,10 @@
 package server
 
-import "time"
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/monitor"
+)
 
 // RoutezOptions are the options of Routez.
 type RoutezOptions struct {
@@ -47,43 +51,18 @@ type RouteInfo struct {
 	Compression  string             `json:"compression,omitempty"`
 }
 
-// GatewayzOptions are the options of Gatewayz.
-type GatewayzOptions struct {
-	Name                       string `json:"name"`
-	Accounts                   bool   `json:"accounts"`
-	AccountName                string `json:"account_name"`
-	AccountSubscriptions       bool   `json:"subscriptions"`
-	AccountSubscriptionsDetail bool   `json:"subscriptions_detail"`
-}
+// GatewayzOptions are the options of Gatewayz: Name selects a cluster, Accounts or AccountName adds
+// its interest, and AccountSubscriptions or AccountSubscriptionsDetail the subjects.
+type GatewayzOptions = monitor.GatewayzOptions
 
-// Gatewayz lists the gateways of a server, by the names of the other clusters.
-type Gatewayz struct {
-	ID               string                       `json:"server_id"`
-	Now              time.Time                    `json:"now"`
-	Name             string                       `json:"name,omitempty"`
-	Host             string                       `json:"host,omitempty"`
-	Port             int                          `json:"port,omitempty"`
-	OutboundGateways map[string]*RemoteGatewayz   `json:"outbound_gateways"`
-	InboundGateways  map[string][]*RemoteGatewayz `json:"inbound_gateways"`
-}
+// Gatewayz lists the OutboundGateways and InboundGateways of a server, by the names of the other clusters.
+type Gatewayz = monitor.Gatewayz
 
 // RemoteGatewayz is one connection to another cluster.
-type RemoteGatewayz struct {
-	IsConfigured bool               `json:"configured"`
-	Connection   *ConnInfo          `json:"connection,omitempty"`
-	Accounts     []*AccountGatewayz `json:"accounts,omitempty"`
-}
+type RemoteGatewayz = monitor.RemoteGatewayz
 
 // AccountGatewayz is another cluster's interest in an account.
-type AccountGatewayz struct {
-	Name                  string      `json:"name"`
-	InterestMode          string      `json:"interest_mode,omitempty"`
-	InterestOnlyThreshold int         `json:"interest_only_threshold,omitempty"`
-	TotalSubscriptions    int         `json:"num_subs,omitempty"`
-	NumQueueSubscriptions int         `json:"num_queue_subs,omitempty"`
-	Subs                  []string    `json:"subscriptions_list,omitempty"`
-	SubsDetail            []SubDetail `json:"subscriptions_list_detail,omitempty"`
-}
+type AccountGatewayz = monitor.AccountGatewayz
 
 // LeafzOptions are the options of Leafz.
 type LeafzOptions struct {
@@ -91,29 +70,8 @@ type LeafzOptions struct {
 	Account       string `json:"account"`
 }
 
-// Leafz lists the leafnodes of a server.
-type Leafz struct {
-	ID       string      `json:"server_id"`
-	Now      time.Time   `json:"now"`
-	NumLeafs int         `json:"leafnodes"`
-	Leafs    []*LeafInfo `json:"leafs"`
-}
+// Leafz lists the leafnodes of a server in Leafs.
+type Leafz = monitor.Leafz
 
 // LeafInfo is one leafnode connection.
-type LeafInfo struct {
-	ID          uint64   `json:"id"`
-	Name        string   `json:"name"`
-	IsSpoke     bool     `json:"is_spoke"`
-	IsIsolated  bool     `json:"is_isolated,omitempty"`
-	Account     string   `json:"account"`
-	IP          string   `json:"ip"`
-	Port        int      `json:"port"`
-	RTT         string   `json:"rtt,omitempty"`
-	InMsgs      int64    `json:"in_msgs"`
-	OutMsgs     int64    `json:"out_msgs"`
-	InBytes     int64    `json:"in_bytes"`
-	OutBytes    int64    `json:"out_bytes"`
-	NumSubs     uint32   `json:"subscriptions"`
-	Subs        []string `json:"subscriptions_list,omitempty"`
-	Compression string   `json:"compression,omitempty"`
-}
+type LeafInfo = monitor.LeafInfo

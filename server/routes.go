@@ -185,21 +185,22 @@ func (s *Server) routeList() []*monitor.RouteInfo {
 }
 
 // clusterInfo describes the cluster for monitoring, nil without one.
-func (s *Server) clusterInfo() *monitor.ClusterInfo {
+func (s *Server) clusterInfo() *monitor.ClusterState {
 	opts := s.getOpts()
 	if s.routes == nil {
-		return &monitor.ClusterInfo{Name: opts.Gateway.Name}
+		return &monitor.ClusterState{Info: monitor.ClusterOptsVarz{Name: opts.Gateway.Name}}
 	}
-	i := &monitor.ClusterInfo{
-		Name: s.routes.Name(), Addr: opts.Cluster.Host, Port: s.routes.Port(), AuthTimeout: opts.Cluster.AuthTimeout,
+	i := monitor.ClusterOptsVarz{
+		Name: s.routes.Name(), Host: opts.Cluster.Host, Port: s.routes.Port(), AuthTimeout: opts.Cluster.AuthTimeout,
 		PoolSize: opts.Cluster.PoolSize, TLSTimeout: opts.Cluster.TLSTimeout, TLSRequired: opts.Cluster.TLSConfig != nil, TLSVerify: opts.Cluster.TLSConfig != nil,
 	}
-	i.Import, i.Export = s.routes.Permissions()
 	for _, u := range opts.Routes {
 		i.URLs = append(i.URLs, u.Host)
 	}
 	slices.Sort(i.URLs)
-	return i
+	state := &monitor.ClusterState{Info: i}
+	state.Import, state.Export = s.routes.Permissions()
+	return state
 }
 
 // clusterListener returns the cluster port's listener, nil without one.

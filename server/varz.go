@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -89,104 +90,37 @@ type Varz struct {
 }
 
 // ProxiesOptsVarz lists the trusted proxies.
-type ProxiesOptsVarz struct {
-	Trusted []*ProxyOptsVarz `json:"trusted,omitempty"`
-}
+type ProxiesOptsVarz = monitor.ProxiesOptsVarz
 
 // ProxyOptsVarz is one of them, by its public key.
-type ProxyOptsVarz struct {
-	Key string `json:"key"`
-}
+type ProxyOptsVarz = monitor.ProxyOptsVarz
 
 // SlowConsumersStats counts slow consumers by kind of connection.
-type SlowConsumersStats struct {
-	Clients  uint64 `json:"clients"`
-	Routes   uint64 `json:"routes"`
-	Gateways uint64 `json:"gateways"`
-	Leafs    uint64 `json:"leafs"`
-}
+type SlowConsumersStats = monitor.SlowConsumersStats
 
 // StaleConnectionStats counts connections that no longer answered, by kind.
 type StaleConnectionStats SlowConsumersStats
 
 // ClusterOptsVarz is the cluster port of a server.
-type ClusterOptsVarz struct {
-	Name        string   `json:"name,omitempty"`
-	Host        string   `json:"addr,omitempty"`
-	Port        int      `json:"cluster_port,omitempty"`
-	AuthTimeout float64  `json:"auth_timeout,omitempty"`
-	URLs        []string `json:"urls,omitempty"`
-	TLSTimeout  float64  `json:"tls_timeout,omitempty"`
-	TLSRequired bool     `json:"tls_required,omitempty"`
-	TLSVerify   bool     `json:"tls_verify,omitempty"`
-	PoolSize    int      `json:"pool_size,omitempty"`
-}
+type ClusterOptsVarz = monitor.ClusterOptsVarz
 
 // GatewayOptsVarz is the gateway port of a server.
-type GatewayOptsVarz struct {
-	Name           string                  `json:"name,omitempty"`
-	Host           string                  `json:"host,omitempty"`
-	Port           int                     `json:"port,omitempty"`
-	AuthTimeout    float64                 `json:"auth_timeout,omitempty"`
-	TLSTimeout     float64                 `json:"tls_timeout,omitempty"`
-	TLSRequired    bool                    `json:"tls_required,omitempty"`
-	TLSVerify      bool                    `json:"tls_verify,omitempty"`
-	Advertise      string                  `json:"advertise,omitempty"`
-	ConnectRetries int                     `json:"connect_retries,omitempty"`
-	Gateways       []RemoteGatewayOptsVarz `json:"gateways,omitempty"`
-	RejectUnknown  bool                    `json:"reject_unknown,omitempty"`
-}
+type GatewayOptsVarz = monitor.GatewayOptsVarz
 
 // RemoteGatewayOptsVarz is another cluster, as configured.
-type RemoteGatewayOptsVarz struct {
-	Name       string   `json:"name"`
-	TLSTimeout float64  `json:"tls_timeout,omitempty"`
-	URLs       []string `json:"urls,omitempty"`
-}
+type RemoteGatewayOptsVarz = monitor.RemoteGatewayOptsVarz
 
 // LeafNodeOptsVarz is the leafnode port of a server, and the hubs it connects to.
-type LeafNodeOptsVarz struct {
-	Host              string               `json:"host,omitempty"`
-	Port              int                  `json:"port,omitempty"`
-	AuthTimeout       float64              `json:"auth_timeout,omitempty"`
-	TLSTimeout        float64              `json:"tls_timeout,omitempty"`
-	TLSRequired       bool                 `json:"tls_required,omitempty"`
-	TLSVerify         bool                 `json:"tls_verify,omitempty"`
-	Remotes           []RemoteLeafOptsVarz `json:"remotes,omitempty"`
-	TLSOCSPPeerVerify bool                 `json:"tls_ocsp_peer_verify,omitempty"`
-}
+type LeafNodeOptsVarz = monitor.LeafNodeOptsVarz
 
 // RemoteLeafOptsVarz is a hub, as configured.
-type RemoteLeafOptsVarz struct {
-	LocalAccount      string     `json:"local_account,omitempty"`
-	TLSTimeout        float64    `json:"tls_timeout,omitempty"`
-	URLs              []string   `json:"urls,omitempty"`
-	Deny              *DenyRules `json:"deny,omitempty"`
-	TLSOCSPPeerVerify bool       `json:"tls_ocsp_peer_verify,omitempty"`
-}
+type RemoteLeafOptsVarz = monitor.RemoteLeafOptsVarz
 
 // DenyRules are subjects that do not cross a leafnode.
-type DenyRules struct {
-	Exports []string `json:"exports,omitempty"`
-	Imports []string `json:"imports,omitempty"`
-}
+type DenyRules = monitor.DenyRules
 
 // WebsocketOptsVarz is the WebSocket port of a server.
-type WebsocketOptsVarz struct {
-	Host              string        `json:"host,omitempty"`
-	Port              int           `json:"port,omitempty"`
-	Advertise         string        `json:"advertise,omitempty"`
-	NoAuthUser        string        `json:"no_auth_user,omitempty"`
-	JWTCookie         string        `json:"jwt_cookie,omitempty"`
-	HandshakeTimeout  time.Duration `json:"handshake_timeout,omitempty"`
-	AuthTimeout       float64       `json:"auth_timeout,omitempty"`
-	NoTLS             bool          `json:"no_tls,omitempty"`
-	TLSMap            bool          `json:"tls_map,omitempty"`
-	SameOrigin        bool          `json:"same_origin,omitempty"`
-	AllowedOrigins    []string      `json:"allowed_origins,omitempty"`
-	Compression       bool          `json:"compression,omitempty"`
-	TLSOCSPPeerVerify bool          `json:"tls_ocsp_peer_verify,omitempty"`
-}
+type WebsocketOptsVarz = monitor.WebsocketOptsVarz
 
 // JetStreamVarz is the JetStream section of Varz, empty without JetStream.
 type JetStreamVarz struct {

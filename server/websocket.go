@@ -242,15 +242,15 @@ func (s *Server) webAddrs() []string {
 }
 
 // webSocketInfo describes the listener for monitoring.
-func (s *Server) webSocketInfo() monitor.WebSocketInfo {
+func (s *Server) webSocketInfo() monitor.WebsocketOptsVarz {
 	if s.web == nil {
-		return monitor.WebSocketInfo{}
+		return monitor.WebsocketOptsVarz{}
 	}
 	o := &s.getOpts().Websocket
-	i := monitor.WebSocketInfo{
+	i := monitor.WebsocketOptsVarz{
 		Host: o.Host, Port: o.Port, Advertise: o.Advertise, NoAuthUser: o.NoAuthUser, JWTCookie: o.JWTCookie,
 		HandshakeTimeout: o.HandshakeTimeout, AuthTimeout: o.AuthTimeout, NoTLS: o.NoTLS,
-		TLSMap: o.TLSBlock != nil && o.TLSBlock.Map, OCSPPeer: o.TLSBlock.VerifiesOCSP(),
+		TLSMap: o.TLSBlock != nil && o.TLSBlock.Map, TLSOCSPPeerVerify: o.TLSBlock.VerifiesOCSP(),
 		SameOrigin: o.SameOrigin, AllowedOrigins: o.AllowedOrigins, Compression: o.Compression,
 	}
 	s.mu.Lock()

@@ -10,11 +10,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Programs that embed the server get the monitoring pages as the types that tools read them
-// with, and use the same options. Both are converted through JSON, which is fast enough for
-// rare requests.
+// Programs that embed the server get the monitoring pages as the types that tools read them with.
+// Most are aliases of the types that the pages are written from. The others differ from them:
+//   - Varz and AccountInfo have decoded JWT claims, where the pages repeat the token's own JSON.
+//   - Routez and RouteInfo have the SubjectPermission of the options, not that of the protocol.
+//   - The JetStream types have other field names than those of jetstream/api, which is stable too.
+//   - ConnzOptions has typed constants, and RoutezOptions and LeafzOptions are one type for the pages.
 
-// convert converts a value to another type with the same JSON.
+// convert returns a deep copy of a value, as its own type or as another with the same JSON. Pages
+// point into the options and state of the running server, so none is returned without it.
 func convert[To any](from any) (*To, error) {
 	text, err := json.Marshal(from)
 	if err != nil {
@@ -98,7 +102,7 @@ func (s *Server) Accountz(o *AccountzOptions) (*Accountz, error) {
 // "ok", or else StatusCode is that of the HTTP page.
 func (s *Server) Healthz(o *HealthzOptions) *HealthStatus {
 	code := http.StatusOK
-	h, err := queryPage[HealthStatus](o, func(o monitor.HealthzOptions) (h *monitor.Health, _ error) {
+	h, err := queryPage[HealthStatus](o, func(o monitor.HealthzOptions) (h *monitor.HealthStatus, _ error) {
 		h, code = s.monitor.Healthz(o)
 		return h, nil
 	})

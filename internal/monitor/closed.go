@@ -14,7 +14,7 @@ const closedSubs = 20
 // closedList keeps the connections that ended last. [M-4]
 type closedList struct {
 	mu    sync.Mutex
-	ring  []*ConnInfo // oldest at next once full
+	ring  []*connEntry // oldest at next once full
 	next  int
 	total uint64
 }
@@ -22,7 +22,7 @@ type closedList struct {
 func newClosedList() *closedList { return new(closedList) }
 
 // add puts a connection in the list, which keeps most of them; the oldest goes.
-func (l *closedList) add(c *ConnInfo, reason protocol.CloseReason, most int) {
+func (l *closedList) add(c *connEntry, reason protocol.CloseReason, most int) {
 	now := time.Now()
 	c.Stop, c.Reason = &now, reason.String()
 	l.mu.Lock()
@@ -40,10 +40,10 @@ func (l *closedList) add(c *ConnInfo, reason protocol.CloseReason, most int) {
 }
 
 // all returns copies, from which a page can remove fields.
-func (l *closedList) all() []*ConnInfo {
+func (l *closedList) all() []*connEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	list := make([]*ConnInfo, len(l.ring))
+	list := make([]*connEntry, len(l.ring))
 	for i, c := range l.ring {
 		copied := *c
 		list[i] = &copied

@@ -65,9 +65,9 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	o.Offset = max(o.Offset, 0)
 	now := time.Now().UTC()
 	z := &Connz{ID: m.Info().ServerID, Now: now, Offset: o.Offset, Limit: o.Limit, Conns: []*ConnInfo{}}
-	list := newShortlist(o.Offset+o.Limit, func(a, b *ConnInfo) int { return cmp.Or(less(a, b), cmp.Compare(a.CID, b.CID)) })
+	list := newShortlist(o.Offset+o.Limit, func(a, b *connEntry) int { return cmp.Or(less(a, b), cmp.Compare(a.Cid, b.Cid)) })
 	if o.State != StateClosed {
-		var ci ConnInfo
+		var ci connEntry
 		m.Broker.Conns(func(c *core.Conn) bool {
 			if _, closed := c.Closed(); !closed && listed(c.Kind()) {
 				if ci = figuresOf(c); o.wants(&ci) {
@@ -87,14 +87,14 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 			}
 		}
 	}
-	z.Conns = append(z.Conns, list.from(o.Offset)...)
-	z.Total, z.NumConns = list.total, len(z.Conns)
-	for _, c := range z.Conns {
+	for _, c := range list.from(o.Offset) {
 		if c.conn != nil {
 			c.describe(now, o.Subs || o.SubsDetail)
 		}
 		o.trim(c)
+		z.Conns = append(z.Conns, &c.ConnInfo)
 	}
+	z.Total, z.NumConns = list.total, len(z.Conns)
 	return z, nil
 }
 
@@ -105,9 +105,9 @@ func listed(k core.Kind) bool {
 }
 
 // wants reports whether the options select a connection.
-func (o *ConnzOptions) wants(c *ConnInfo) bool {
+func (o *ConnzOptions) wants(c *connEntry) bool {
 	switch {
-	case o.CID != 0 && c.CID != o.CID,
+	case o.CID != 0 && c.Cid != o.CID,
 		o.User != "" && c.AuthorizedUser != o.User,
 		o.Account != "" && c.Account != o.Account,
 		o.MQTTClient != "":
@@ -123,7 +123,7 @@ func (o *ConnzOptions) wants(c *ConnInfo) bool {
 }
 
 // trim removes the fields that the options do not ask for.
-func (o *ConnzOptions) trim(c *ConnInfo) {
+func (o *ConnzOptions) trim(c *connEntry) {
 	if o.Subs && !o.SubsDetail {
 		for _, s := range c.SubsDetail {
 			c.Subs = append(c.Subs, s.Subject)
@@ -141,43 +141,43 @@ func (o *ConnzOptions) trim(c *ConnInfo) {
 }
 
 // connOrder returns the order for a sort option.
-func connOrder(by string, state int) (func(a, b *ConnInfo) int, error) {
-	desc := func(f func(c *ConnInfo) int64) func(a, b *ConnInfo) int {
-		return func(a, b *ConnInfo) int { return cmp.Compare(f(b), f(a)) }
+func connOrder(by string, state int) (func(a, b *connEntry) int, error) {
+	desc := func(f func(c *connEntry) int64) func(a, b *connEntry) int {
+		return func(a, b *connEntry) int { return cmp.Compare(f(b), f(a)) }
 	}
 	switch by {
 	case "", "cid":
-		return func(a, b *ConnInfo) int { return cmp.Compare(a.CID, b.CID) }, nil
+		return func(a, b *connEntry) int { return cmp.Compare(a.Cid, b.Cid) }, nil
 	case "start":
-		return func(a, b *ConnInfo) int { return a.Start.Compare(b.Start) }, nil
+		return func(a, b *connEntry) int { return a.Start.Compare(b.Start) }, nil
 	case "subs":
-		return desc(func(c *ConnInfo) int64 { return int64(c.NumSubs) }), nil
+		return desc(func(c *connEntry) int64 { return int64(c.NumSubs) }), nil
 	case "pending":
-		return desc(func(c *ConnInfo) int64 { return c.Pending }), nil
+		return desc(func(c *connEntry) int64 { return int64(c.Pending) }), nil
 	case "msgs_to":
-		return desc(func(c *ConnInfo) int64 { return c.OutMsgs }), nil
+		return desc(func(c *connEntry) int64 { return c.OutMsgs }), nil
 	case "msgs_from":
-		return desc(func(c *ConnInfo) int64 { return c.InMsgs }), nil
+		return desc(func(c *connEntry) int64 { return c.InMsgs }), nil
 	case "bytes_to":
-		return desc(func(c *ConnInfo) int64 { return c.OutBytes }), nil
+		return desc(func(c *connEntry) int64 { return c.OutBytes }), nil
 	case "bytes_from":
-		return desc(func(c *ConnInfo) int64 { return c.InBytes }), nil
+		return desc(func(c *connEntry) int64 { return c.InBytes }), nil
 	case "last":
-		return desc(func(c *ConnInfo) int64 { return c.LastActivity.UnixNano() }), nil
+		return desc(func(c *connEntry) int64 { return c.LastActivity.UnixNano() }), nil
 	case "idle":
-		return func(a, b *ConnInfo) int { return a.LastActivity.Compare(b.LastActivity) }, nil
+		return func(a, b *connEntry) int { return a.LastActivity.Compare(b.LastActivity) }, nil
 	case "uptime":
-		return func(a, b *ConnInfo) int { return a.Start.Compare(b.Start) }, nil
+		return func(a, b *connEntry) int { return a.Start.Compare(b.Start) }, nil
 	case "rtt":
-		return desc(func(c *ConnInfo) int64 { return int64(c.rtt) }), nil
+		return desc(func(c *connEntry) int64 { return int64(c.rtt) }), nil
 	case "stop", "reason":
 		if state != StateClosed {
 			return nil, errors.New("sort by " + by + " only valid on closed connections")
 		}
 		if by == "stop" {
-			return func(a, b *ConnInfo) int { return b.Stop.Compare(*a.Stop) }, nil
+			return func(a, b *connEntry) int { return b.Stop.Compare(*a.Stop) }, nil
 		}
-		return func(a, b *ConnInfo) int { return strings.Compare(a.Reason, b.Reason) }, nil
+		return func(a, b *connEntry) int { return strings.Compare(a.Reason, b.Reason) }, nil
 	}
 	return nil, errors.New("invalid sorting option: " + by)
 }

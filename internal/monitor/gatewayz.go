@@ -9,7 +9,7 @@ import (
 
 // GatewayState describes the server's gateways.
 type GatewayState struct {
-	Info              GatewayInfo
+	Info              GatewayOptsVarz
 	Outbound, Inbound []GatewayLink
 }
 
@@ -20,40 +20,40 @@ type GatewayLink struct {
 	Conn       *core.Conn
 	Configured bool
 	// Accounts lists what the other cluster wants, or was told.
-	Accounts func() []GatewayAccount
+	Accounts func() []*AccountGatewayz
 	// Held calls f for each thing that the other cluster wants.
 	Held func(f func(account, subject, queue string))
 }
 
-// GatewayInfo is the part of /varz about gateways.
-type GatewayInfo struct {
-	Name           string              `json:"name,omitempty"`
-	Host           string              `json:"host,omitempty"`
-	Port           int                 `json:"port,omitempty"`
-	AuthTimeout    float64             `json:"auth_timeout,omitempty"`
-	TLSTimeout     float64             `json:"tls_timeout,omitempty"`
-	TLSRequired    bool                `json:"tls_required,omitempty"`
-	TLSVerify      bool                `json:"tls_verify,omitempty"`
-	Advertise      string              `json:"advertise,omitempty"`
-	ConnectRetries int                 `json:"connect_retries,omitempty"`
-	Gateways       []RemoteGatewayInfo `json:"gateways,omitempty"`
-	RejectUnknown  bool                `json:"reject_unknown,omitempty"`
+// GatewayOptsVarz is the part of /varz about gateways.
+type GatewayOptsVarz struct {
+	Name           string                  `json:"name,omitempty"`
+	Host           string                  `json:"host,omitempty"`
+	Port           int                     `json:"port,omitempty"`
+	AuthTimeout    float64                 `json:"auth_timeout,omitempty"`
+	TLSTimeout     float64                 `json:"tls_timeout,omitempty"`
+	TLSRequired    bool                    `json:"tls_required,omitempty"`
+	TLSVerify      bool                    `json:"tls_verify,omitempty"`
+	Advertise      string                  `json:"advertise,omitempty"`
+	ConnectRetries int                     `json:"connect_retries,omitempty"`
+	Gateways       []RemoteGatewayOptsVarz `json:"gateways,omitempty"`
+	RejectUnknown  bool                    `json:"reject_unknown,omitempty"`
 }
 
-// RemoteGatewayInfo is one configured cluster.
-type RemoteGatewayInfo struct {
+// RemoteGatewayOptsVarz is one configured cluster.
+type RemoteGatewayOptsVarz struct {
 	Name       string   `json:"name"`
 	TLSTimeout float64  `json:"tls_timeout,omitempty"`
 	URLs       []string `json:"urls,omitempty"`
 }
 
-// GatewayAccount is another cluster's interest in an account.
-type GatewayAccount struct {
-	Name         string `json:"name"`
-	Mode         string `json:"interest_mode,omitempty"`
-	Threshold    int    `json:"interest_only_threshold,omitempty"`
-	NumSubs      int    `json:"num_subs,omitempty"`
-	NumQueueSubs int    `json:"num_queue_subs,omitempty"`
+// AccountGatewayz is another cluster's interest in an account.
+type AccountGatewayz struct {
+	Name                  string `json:"name"`
+	InterestMode          string `json:"interest_mode,omitempty"`
+	InterestOnlyThreshold int    `json:"interest_only_threshold,omitempty"`
+	TotalSubscriptions    int    `json:"num_subs,omitempty"`
+	NumQueueSubscriptions int    `json:"num_queue_subs,omitempty"`
 
 	Subs       []string    `json:"subscriptions_list,omitempty"`
 	SubsDetail []SubDetail `json:"subscriptions_list_detail,omitempty"`
@@ -66,60 +66,40 @@ const interestOnlyThreshold = 1000
 
 // RemoteGatewayz is one connection to another cluster.
 type RemoteGatewayz struct {
-	Configured bool             `json:"configured"`
-	Connection *GatewayConn     `json:"connection,omitempty"`
-	Accounts   []GatewayAccount `json:"accounts,omitempty"`
-}
-
-// GatewayConn is a gateway's connection as /connz lists those of clients.
-type GatewayConn struct {
-	CID          uint64    `json:"cid"`
-	Kind         string    `json:"kind,omitempty"`
-	IP           string    `json:"ip"`
-	Port         int       `json:"port"`
-	Start        time.Time `json:"start"`
-	LastActivity time.Time `json:"last_activity"`
-	RTT          string    `json:"rtt,omitempty"`
-	Uptime       string    `json:"uptime"`
-	Idle         string    `json:"idle"`
-	Pending      int64     `json:"pending_bytes"`
-	InMsgs       int64     `json:"in_msgs"`
-	OutMsgs      int64     `json:"out_msgs"`
-	InBytes      int64     `json:"in_bytes"`
-	OutBytes     int64     `json:"out_bytes"`
-	NumSubs      int       `json:"subscriptions"`
-	Name         string    `json:"name,omitempty"`
+	IsConfigured bool               `json:"configured"`
+	Connection   *ConnInfo          `json:"connection,omitempty"`
+	Accounts     []*AccountGatewayz `json:"accounts,omitempty"`
 }
 
 // Gatewayz is the page of gateways. [M-1]
 type Gatewayz struct {
-	ID       string                       `json:"server_id"`
-	Now      time.Time                    `json:"now"`
-	Name     string                       `json:"name,omitempty"`
-	Host     string                       `json:"host,omitempty"`
-	Port     int                          `json:"port,omitempty"`
-	Outbound map[string]*RemoteGatewayz   `json:"outbound_gateways"`
-	Inbound  map[string][]*RemoteGatewayz `json:"inbound_gateways"`
+	ID               string                       `json:"server_id"`
+	Now              time.Time                    `json:"now"`
+	Name             string                       `json:"name,omitempty"`
+	Host             string                       `json:"host,omitempty"`
+	Port             int                          `json:"port,omitempty"`
+	OutboundGateways map[string]*RemoteGatewayz   `json:"outbound_gateways"`
+	InboundGateways  map[string][]*RemoteGatewayz `json:"inbound_gateways"`
 }
 
 // GatewayzOptions are the parameters of /gatewayz: one cluster, and whether to show the
 // interest in all accounts or in one.
 type GatewayzOptions struct {
-	Name        string `json:"name"`
-	Accounts    bool   `json:"accounts"`
-	AccountName string `json:"account_name"`
-	Subs        bool   `json:"subscriptions"`
-	SubsDetail  bool   `json:"subscriptions_detail"`
+	Name                       string `json:"name"`
+	Accounts                   bool   `json:"accounts"`
+	AccountName                string `json:"account_name"`
+	AccountSubscriptions       bool   `json:"subscriptions"`
+	AccountSubscriptionsDetail bool   `json:"subscriptions_detail"`
 }
 
 // shows reports whether the options select a cluster.
 func (o *GatewayzOptions) shows(cluster string) bool { return o.Name == "" || o.Name == cluster }
 
 // chosen returns the accounts that the options select.
-func (o *GatewayzOptions) chosen(all []GatewayAccount) []GatewayAccount {
+func (o *GatewayzOptions) chosen(all []*AccountGatewayz) []*AccountGatewayz {
 	switch {
 	case o.AccountName != "":
-		return slices.DeleteFunc(all, func(a GatewayAccount) bool { return a.Name != o.AccountName })
+		return slices.DeleteFunc(all, func(a *AccountGatewayz) bool { return a.Name != o.AccountName })
 	case o.Accounts:
 		return all
 	}
@@ -129,7 +109,8 @@ func (o *GatewayzOptions) chosen(all []GatewayAccount) []GatewayAccount {
 // Gatewayz lists the gateways.
 func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 	z := &Gatewayz{
-		ID: m.Info().ServerID, Now: time.Now().UTC(), Outbound: map[string]*RemoteGatewayz{}, Inbound: map[string][]*RemoteGatewayz{},
+		ID: m.Info().ServerID, Now: time.Now().UTC(),
+		OutboundGateways: map[string]*RemoteGatewayz{}, InboundGateways: map[string][]*RemoteGatewayz{},
 	}
 	s := m.Gateways()
 	if s == nil {
@@ -138,28 +119,29 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 	z.Name, z.Host, z.Port = s.Info.Name, s.Info.Host, s.Info.Port
 	for _, l := range s.Outbound {
 		if o.shows(l.Name) {
-			z.Outbound[l.Name] = m.describeGateway(&l, &o)
+			z.OutboundGateways[l.Name] = m.describeGateway(&l, &o)
 		}
 	}
 	for _, l := range s.Inbound {
 		if o.shows(l.Name) {
-			z.Inbound[l.Name] = append(z.Inbound[l.Name], m.describeGateway(&l, &o))
+			z.InboundGateways[l.Name] = append(z.InboundGateways[l.Name], m.describeGateway(&l, &o))
 		}
 	}
 	return z
 }
 
 // listInterest adds the subjects that the other cluster is interested in.
-func (l *GatewayLink) listInterest(accounts []GatewayAccount, o *GatewayzOptions) {
-	if l.Held == nil || !o.Subs && !o.SubsDetail {
+func (l *GatewayLink) listInterest(accounts []*AccountGatewayz, o *GatewayzOptions) {
+	if l.Held == nil || !o.AccountSubscriptions && !o.AccountSubscriptionsDetail {
 		return
 	}
 	l.Held(func(account, subject, queue string) {
-		i := slices.IndexFunc(accounts, func(a GatewayAccount) bool { return a.Name == account })
+		i := slices.IndexFunc(accounts, func(a *AccountGatewayz) bool { return a.Name == account })
 		switch {
 		case i < 0:
-		case o.SubsDetail:
-			accounts[i].SubsDetail = append(accounts[i].SubsDetail, SubDetail{Account: account, Subject: subject, Queue: queue, CID: l.Conn.ID()})
+		case o.AccountSubscriptionsDetail:
+			accounts[i].SubsDetail = append(accounts[i].SubsDetail,
+				SubDetail{Account: account, Subject: subject, Queue: queue, Cid: l.Conn.ID()})
 		default:
 			accounts[i].Subs = append(accounts[i].Subs, subject)
 		}
@@ -169,16 +151,16 @@ func (l *GatewayLink) listInterest(accounts []GatewayAccount, o *GatewayzOptions
 func (m *Monitor) describeGateway(l *GatewayLink, o *GatewayzOptions) *RemoteGatewayz {
 	r, accounts := m.DescribeRoute(l.Conn), l.Accounts()
 	for _, a := range accounts {
-		r.NumSubs += a.NumSubs
+		r.NumSubs += a.TotalSubscriptions
 	}
 	accounts = o.chosen(accounts)
 	for i := range accounts {
-		accounts[i].Threshold = interestOnlyThreshold
+		accounts[i].InterestOnlyThreshold = interestOnlyThreshold
 	}
 	l.listInterest(accounts, o)
-	return &RemoteGatewayz{Configured: l.Configured, Accounts: accounts, Connection: &GatewayConn{
-		CID: r.RID, Kind: "Gateway", IP: r.IP, Port: r.Port, Start: r.Start, LastActivity: r.LastActivity, RTT: r.RTT,
-		Uptime: r.Uptime, Idle: r.Idle, Pending: r.Pending, InMsgs: r.InMsgs, OutMsgs: r.OutMsgs, InBytes: r.InBytes,
-		OutBytes: r.OutBytes, NumSubs: r.NumSubs, Name: l.ServerID,
+	return &RemoteGatewayz{IsConfigured: l.Configured, Accounts: accounts, Connection: &ConnInfo{
+		Cid: r.RID, Kind: "Gateway", IP: r.IP, Port: r.Port, Start: r.Start, LastActivity: r.LastActivity, RTT: r.RTT,
+		Uptime: r.Uptime, Idle: r.Idle, Pending: int(r.Pending), InMsgs: r.InMsgs, OutMsgs: r.OutMsgs, InBytes: r.InBytes,
+		OutBytes: r.OutBytes, NumSubs: uint32(r.NumSubs), Name: l.ServerID,
 	}}
 }

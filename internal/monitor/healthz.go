@@ -7,18 +7,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Health is the answer of /healthz. [M-5]
-type Health struct {
-	Status     string        `json:"status"`
-	StatusCode int           `json:"status_code,omitempty"` // only where there is no HTTP status
-	Error      string        `json:"error,omitempty"`
-	Errors     []HealthError `json:"errors,omitempty"`
+// HealthStatus is the answer of /healthz. [M-5]
+type HealthStatus struct {
+	Status     string         `json:"status"`
+	StatusCode int            `json:"status_code,omitempty"` // only where there is no HTTP status
+	Error      string         `json:"error,omitempty"`
+	Errors     []HealthzError `json:"errors,omitempty"`
 	// Notices are conditions worth knowing that are no errors; with details only.
-	Notices []HealthError `json:"notices,omitempty"`
+	Notices []HealthzError `json:"notices,omitempty"`
 }
 
-// HealthError is one problem, for answers with details.
-type HealthError struct {
+// HealthzError is one problem, for answers with details.
+type HealthzError struct {
 	Type     string `json:"type"`
 	Account  string `json:"account,omitempty"`
 	Stream   string `json:"stream,omitempty"`
@@ -28,33 +28,33 @@ type HealthError struct {
 
 // HealthzOptions are the parameters of /healthz.
 type HealthzOptions struct {
-	JSEnabled     bool   `json:"js-enabled"`
-	JSEnabledOnly bool   `json:"js-enabled-only"`
-	JSServerOnly  bool   `json:"js-server-only"`
-	JSMetaOnly    bool   `json:"js-meta-only"`
-	Account       string `json:"account"`
-	Stream        string `json:"stream"`
-	Consumer      string `json:"consumer"`
-	Details       bool   `json:"details"`
+	JSEnabled     bool   `json:"js-enabled,omitempty"` // accepted, without effect
+	JSEnabledOnly bool   `json:"js-enabled-only,omitempty"`
+	JSServerOnly  bool   `json:"js-server-only,omitempty"`
+	JSMetaOnly    bool   `json:"js-meta-only,omitempty"`
+	Account       string `json:"account,omitempty"`
+	Stream        string `json:"stream,omitempty"`
+	Consumer      string `json:"consumer,omitempty"`
+	Details       bool   `json:"details,omitempty"`
 }
 
 // notAccepting is the problem of a server whose port for clients is closed, in the reference's words.
-var notAccepting = HealthError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
+var notAccepting = HealthzError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
 
 // Healthz reports whether the server serves, and the HTTP status for it.
-func (m *Monitor) Healthz(o HealthzOptions) (*Health, int) {
+func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	switch {
 	case o.Account == "" && (o.Stream != "" || o.Consumer != ""):
-		return unhealthy(o, http.StatusBadRequest, "error", HealthError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
+		return unhealthy(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"account" must not be empty when checking stream health`})
 	case o.Stream == "" && o.Consumer != "":
-		return unhealthy(o, http.StatusBadRequest, "error", HealthError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
+		return unhealthy(o, http.StatusBadRequest, "error", HealthzError{Type: "BAD_REQUEST", Error: `"stream" must not be empty when checking consumer health`})
 	case m.LameDuck != nil && m.LameDuck(): // load balancers must send no more clients here [C-16]
 		return unhealthy(o, http.StatusInternalServerError, "error", notAccepting)
 	case !m.Ready():
 		// Streams may have a reason. It is no reason to end the process.
 		if h, code := m.streamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
 			if o.JSEnabledOnly {
-				return &Health{Status: "ok"}, http.StatusOK
+				return &HealthStatus{Status: "ok"}, http.StatusOK
 			}
 			return h, code
 		}
@@ -64,8 +64,8 @@ func (m *Monitor) Healthz(o HealthzOptions) (*Health, int) {
 }
 
 // streamHealth asks the streams. [J-57]
-func (m *Monitor) streamHealth(o HealthzOptions) (*Health, int) {
-	well := &Health{Status: "ok"}
+func (m *Monitor) streamHealth(o HealthzOptions) (*HealthStatus, int) {
+	well := &HealthStatus{Status: "ok"}
 	st := m.Streams()
 	if st == nil || o.JSEnabledOnly || o.JSServerOnly {
 		return well, http.StatusOK
@@ -76,7 +76,7 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*Health, int) {
 	}
 	h, code := well, http.StatusOK
 	if i := slices.IndexFunc(list, func(a api.HealthProblem) bool { return !a.Notice }); i >= 0 {
-		h, code = &Health{Status: "unavailable", Error: list[i].Text}, http.StatusServiceUnavailable
+		h, code = &HealthStatus{Status: "unavailable", Error: list[i].Text}, http.StatusServiceUnavailable
 		if list[i].Missing {
 			code = http.StatusNotFound
 		}
@@ -85,10 +85,10 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*Health, int) {
 		return h, code
 	}
 	if h != well {
-		h = &Health{Status: "error"}
+		h = &HealthStatus{Status: "error"}
 	}
 	for _, a := range list {
-		e := HealthError{Type: a.Type, Account: a.Account, Stream: a.Stream, Consumer: a.Consumer, Error: a.Text}
+		e := HealthzError{Type: a.Type, Account: a.Account, Stream: a.Stream, Consumer: a.Consumer, Error: a.Text}
 		if a.Notice {
 			h.Notices = append(h.Notices, e)
 		} else {
@@ -99,9 +99,9 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*Health, int) {
 }
 
 // unhealthy returns the answer for a problem: one text, or a list with details.
-func unhealthy(o HealthzOptions, code int, status string, e HealthError) (*Health, int) {
+func unhealthy(o HealthzOptions, code int, status string, e HealthzError) (*HealthStatus, int) {
 	if o.Details {
-		return &Health{Status: "error", Errors: []HealthError{e}}, code
+		return &HealthStatus{Status: "error", Errors: []HealthzError{e}}, code
 	}
-	return &Health{Status: status, Error: e.Error}, code
+	return &HealthStatus{Status: status, Error: e.Error}, code
 }

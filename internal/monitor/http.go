@@ -88,7 +88,7 @@ func below(base, path string) (string, bool) {
 
 func (m *Monitor) subszPage(q *query) (any, int, error) {
 	z, err := m.Subsz(SubszOptions{
-		Subs: q.bool("subs"), Offset: q.int("offset"), Limit: q.int("limit"), Account: q.text("acc"), Test: q.text("test"),
+		Subscriptions: q.bool("subs"), Offset: q.int("offset"), Limit: q.int("limit"), Account: q.text("acc"), Test: q.text("test"),
 	})
 	return z, 0, q.firstError(err)
 }
@@ -212,7 +212,7 @@ func (q *query) subs() (list, detail bool) {
 func (q *query) gatewayz() GatewayzOptions {
 	o := q.link()
 	return GatewayzOptions{
-		Name: q.text("gw_name"), Accounts: q.bool("accs"), AccountName: q.text("acc_name"), Subs: o.Subs, SubsDetail: o.SubsDetail,
+		Name: q.text("gw_name"), Accounts: q.bool("accs"), AccountName: q.text("acc_name"), AccountSubscriptions: o.Subs, AccountSubscriptionsDetail: o.SubsDetail,
 	}
 }
 

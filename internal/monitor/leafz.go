@@ -6,12 +6,12 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// LeafnodeInfo is one leafnode connection.
-type LeafnodeInfo struct {
+// LeafInfo is one leafnode connection.
+type LeafInfo struct {
 	ID          uint64 `json:"id"`
 	Name        string `json:"name"`
 	IsSpoke     bool   `json:"is_spoke"`
-	Isolated    bool   `json:"is_isolated,omitempty"`
+	IsIsolated  bool   `json:"is_isolated,omitempty"`
 	Account     string `json:"account"`
 	IP          string `json:"ip"`
 	Port        int    `json:"port"`
@@ -20,7 +20,7 @@ type LeafnodeInfo struct {
 	OutMsgs     int64  `json:"out_msgs"`
 	InBytes     int64  `json:"in_bytes"`
 	OutBytes    int64  `json:"out_bytes"`
-	NumSubs     int    `json:"subscriptions"`
+	NumSubs     uint32 `json:"subscriptions"`
 	Compression string `json:"compression,omitempty"`
 
 	Subs       []string    `json:"subscriptions_list,omitempty"`
@@ -29,66 +29,66 @@ type LeafnodeInfo struct {
 
 // Leafz is the page of leafnodes. [M-1]
 type Leafz struct {
-	ID    string          `json:"server_id"`
-	Now   time.Time       `json:"now"`
-	Num   int             `json:"leafnodes"`
-	Leafs []*LeafnodeInfo `json:"leafs"`
+	ID       string      `json:"server_id"`
+	Now      time.Time   `json:"now"`
+	NumLeafs int         `json:"leafnodes"`
+	Leafs    []*LeafInfo `json:"leafs"`
 }
 
 // Leafz lists the leafnodes.
 func (m *Monitor) Leafz(o LinkOptions) *Leafz {
-	z := &Leafz{ID: m.Info().ServerID, Now: time.Now().UTC(), Leafs: []*LeafnodeInfo{}}
+	z := &Leafz{ID: m.Info().ServerID, Now: time.Now().UTC(), Leafs: []*LeafInfo{}}
 	for _, l := range m.leafnodes() {
 		if o.Account == "" || o.Account == l.Account {
 			l.Subs, l.SubsDetail = m.listSubscriptions(l.ID, o)
 			z.Leafs = append(z.Leafs, l)
 		}
 	}
-	z.Num = len(z.Leafs)
+	z.NumLeafs = len(z.Leafs)
 	return z
 }
 
 // leafnodes lists the leafnode connections, nil without a source of them.
-func (m *Monitor) leafnodes() []*LeafnodeInfo {
+func (m *Monitor) leafnodes() []*LeafInfo {
 	if m.Leafnodes == nil {
 		return nil
 	}
 	return m.Leafnodes()
 }
 
-// LeafInfo is the part of /varz about the leafnode listener and remotes.
-type LeafInfo struct {
-	Host        string           `json:"host,omitempty"`
-	Port        int              `json:"port,omitempty"`
-	AuthTimeout float64          `json:"auth_timeout,omitempty"`
-	TLSTimeout  float64          `json:"tls_timeout,omitempty"`
-	TLSRequired bool             `json:"tls_required,omitempty"`
-	TLSVerify   bool             `json:"tls_verify,omitempty"`
-	Remotes     []LeafRemoteInfo `json:"remotes,omitempty"`
-	OCSPPeer    bool             `json:"tls_ocsp_peer_verify,omitempty"`
+// LeafNodeOptsVarz is the part of /varz about the leafnode listener and remotes.
+type LeafNodeOptsVarz struct {
+	Host              string               `json:"host,omitempty"`
+	Port              int                  `json:"port,omitempty"`
+	AuthTimeout       float64              `json:"auth_timeout,omitempty"`
+	TLSTimeout        float64              `json:"tls_timeout,omitempty"`
+	TLSRequired       bool                 `json:"tls_required,omitempty"`
+	TLSVerify         bool                 `json:"tls_verify,omitempty"`
+	Remotes           []RemoteLeafOptsVarz `json:"remotes,omitempty"`
+	TLSOCSPPeerVerify bool                 `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
-// LeafRemoteInfo is one hub that is dialed.
-type LeafRemoteInfo struct {
-	LocalAccount string    `json:"local_account,omitempty"`
-	TLSTimeout   float64   `json:"tls_timeout,omitempty"`
-	URLs         []string  `json:"urls,omitempty"`
-	Deny         *LeafDeny `json:"deny,omitempty"`
-	OCSPPeer     bool      `json:"tls_ocsp_peer_verify,omitempty"`
+// RemoteLeafOptsVarz is one hub that is dialed.
+type RemoteLeafOptsVarz struct {
+	LocalAccount      string     `json:"local_account,omitempty"`
+	TLSTimeout        float64    `json:"tls_timeout,omitempty"`
+	URLs              []string   `json:"urls,omitempty"`
+	Deny              *DenyRules `json:"deny,omitempty"`
+	TLSOCSPPeerVerify bool       `json:"tls_ocsp_peer_verify,omitempty"`
 }
 
-// LeafDeny lists the subjects that are denied on a connection.
-type LeafDeny struct {
+// DenyRules lists the subjects that are denied on a connection.
+type DenyRules struct {
 	Exports []string `json:"exports,omitempty"`
 	Imports []string `json:"imports,omitempty"`
 }
 
 // DescribeLeafnode returns the fields that the connection itself provides.
-func (m *Monitor) DescribeLeafnode(c *core.Conn) *LeafnodeInfo {
+func (m *Monitor) DescribeLeafnode(c *core.Conn) *LeafInfo {
 	f := c.Stats()
-	l := &LeafnodeInfo{
+	l := &LeafInfo{
 		ID: c.ID(), Name: c.Name(), IsSpoke: c.Kind().IsSpoke(), InMsgs: f.In.Msgs, InBytes: f.In.Bytes,
-		OutMsgs: f.Out.Msgs, OutBytes: f.Out.Bytes, NumSubs: c.SubscriptionCount(),
+		OutMsgs: f.Out.Msgs, OutBytes: f.Out.Bytes, NumSubs: uint32(c.SubscriptionCount()),
 	}
 	l.IP, l.Port = c.RemoteHost()
 	if rtt := c.RTT(); rtt > 0 {

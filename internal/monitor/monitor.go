@@ -32,14 +32,14 @@ type Source struct {
 	HTTPPort func() int
 	// Routes are this server's routes, Cluster what it is in: nil for none.
 	Routes  func() []*RouteInfo
-	Cluster func() *ClusterInfo
+	Cluster func() *ClusterState
 	// OCSPCache describes the cache of ocsp_peer: nil for none.
 	OCSPCache func() *OCSPCacheInfo
 	// Gateways describes the gateways: nil for none.
 	Gateways func() *GatewayState
 	// Leafnodes and Leaf describe the leafnodes; nil where there are none.
-	Leafnodes func() []*LeafnodeInfo
-	Leaf      func() LeafInfo
+	Leafnodes func() []*LeafInfo
+	Leaf      func() LeafNodeOptsVarz
 	// Interest lists what goes over links; nil without any.
 	Interest func() []LinkInterest
 	// Streams describes streams: nil without JetStream.
@@ -47,7 +47,7 @@ type Source struct {
 	// Groups are those of this server's streams with several copies, and of their list; nil without any.
 	Groups func() Groups
 	// WebSocket describes the listener for WebSocket clients; nil without one.
-	WebSocket func() WebSocketInfo
+	WebSocket func() WebsocketOptsVarz
 	// Ready reports whether clients can connect.
 	Ready func() bool
 	// LameDuck reports whether the server is sending its clients away; nil if it never does.
@@ -85,7 +85,7 @@ func New(src Source) *Monitor {
 		src.Groups = func() Groups { return nil }
 	}
 	if src.Cluster == nil {
-		src.Cluster = func() *ClusterInfo { return nil }
+		src.Cluster = func() *ClusterState { return nil }
 	}
 	return &Monitor{Source: src, closed: newClosedList(), reqs: make(map[string]uint64), further: make(map[string]http.Handler)}
 }

@@ -180,12 +180,12 @@ func TestSubsz(t *testing.T) {
 		total, list int
 	}{
 		{monitor.SubszOptions{}, 4, 0, 0},
-		{monitor.SubszOptions{Subs: true}, 4, 4, 4},
-		{monitor.SubszOptions{Subs: true, Account: "A"}, 3, 3, 3},
-		{monitor.SubszOptions{Subs: true, Test: "a.b"}, 4, 3, 3},
-		{monitor.SubszOptions{Subs: true, Offset: 1, Limit: 2}, 4, 4, 2},
-		{monitor.SubszOptions{Subs: true, Offset: 9}, 4, 4, 0},
-		{monitor.SubszOptions{Subs: true, Account: "NOPE"}, 0, 0, 0},
+		{monitor.SubszOptions{Subscriptions: true}, 4, 4, 4},
+		{monitor.SubszOptions{Subscriptions: true, Account: "A"}, 3, 3, 3},
+		{monitor.SubszOptions{Subscriptions: true, Test: "a.b"}, 4, 3, 3},
+		{monitor.SubszOptions{Subscriptions: true, Offset: 1, Limit: 2}, 4, 4, 2},
+		{monitor.SubszOptions{Subscriptions: true, Offset: 9}, 4, 4, 0},
+		{monitor.SubszOptions{Subscriptions: true, Account: "NOPE"}, 0, 0, 0},
 	} {
 		z, err := b.monitor.Subsz(row.o)
 		if err != nil {

@@ -65,10 +65,10 @@ func (m *Monitor) listSubscriptions(id uint64, o LinkOptions) (list []string, de
 	return list, detail
 }
 
-// ClusterInfo is the part of /varz about the cluster.
-type ClusterInfo struct {
+// ClusterOptsVarz is the part of /varz about the cluster.
+type ClusterOptsVarz struct {
 	Name        string   `json:"name,omitempty"`
-	Addr        string   `json:"addr,omitempty"`
+	Host        string   `json:"addr,omitempty"`
 	Port        int      `json:"cluster_port,omitempty"`
 	AuthTimeout float64  `json:"auth_timeout,omitempty"`
 	URLs        []string `json:"urls,omitempty"`
@@ -76,10 +76,12 @@ type ClusterInfo struct {
 	TLSRequired bool     `json:"tls_required,omitempty"`
 	TLSVerify   bool     `json:"tls_verify,omitempty"`
 	PoolSize    int      `json:"pool_size,omitempty"`
+}
 
-	// For /routez.
-	Import *protocol.SubjectPermission `json:"-"`
-	Export *protocol.SubjectPermission `json:"-"`
+// ClusterState describes the server's cluster.
+type ClusterState struct {
+	Info           ClusterOptsVarz
+	Import, Export *protocol.SubjectPermission // for /routez
 }
 
 // Routez is the page of routes. [M-1]

@@ -8,14 +8,14 @@ import (
 // shortlist keeps the first connections in sort order from an unsorted sequence. A page lists few of
 // very many connections, so the others are not even copied.
 type shortlist struct {
-	compare func(a, b *ConnInfo) int
+	compare func(a, b *connEntry) int
 	most    int
-	list    []*ConnInfo
+	list    []*connEntry
 	sorted  bool // list has its length and order, so its last one is the limit
 	total   int  // connections added
 }
 
-func newShortlist(most int, compare func(a, b *ConnInfo) int) *shortlist {
+func newShortlist(most int, compare func(a, b *connEntry) int) *shortlist {
 	if most < 0 { // a sum that was too large
 		most = math.MaxInt
 	}
@@ -23,7 +23,7 @@ func newShortlist(most int, compare func(a, b *ConnInfo) int) *shortlist {
 }
 
 // add takes a copy of a connection if it is among the first ones so far.
-func (l *shortlist) add(c *ConnInfo) {
+func (l *shortlist) add(c *connEntry) {
 	l.total++
 	if l.sorted && l.compare(c, l.list[l.most-1]) > 0 {
 		return
@@ -45,7 +45,7 @@ func (l *shortlist) cut() {
 }
 
 // from returns the connections after the first offset ones.
-func (l *shortlist) from(offset int) []*ConnInfo {
+func (l *shortlist) from(offset int) []*connEntry {
 	l.cut()
 	return l.list[min(offset, len(l.list)):]
 }

@@ -12,7 +12,7 @@ type Snapshot struct {
 	Leafz    *Leafz
 	Accstatz *Accstatz // accounts without connections too
 	Jsz      *api.Jsz  // with accounts, streams and consumers
-	Health   *Health
+	Health   *HealthStatus
 
 	HealthStatus int // of the answer in HTTP
 }

@@ -9,11 +9,11 @@ import (
 
 // SubszOptions are the parameters of /subsz.
 type SubszOptions struct {
-	Offset  int    `json:"offset"`
-	Limit   int    `json:"limit"`
-	Subs    bool   `json:"subscriptions"`
-	Account string `json:"account"`
-	Test    string `json:"test"`
+	Offset        int    `json:"offset"`
+	Limit         int    `json:"limit"`
+	Subscriptions bool   `json:"subscriptions"`
+	Account       string `json:"account,omitempty"`
+	Test          string `json:"test,omitempty"` // list only subscriptions that match this subject
 }
 
 // SublistStats are the figures of subject indexes.
@@ -32,7 +32,7 @@ type SublistStats struct {
 type Subsz struct {
 	ID  string    `json:"server_id"`
 	Now time.Time `json:"now"`
-	SublistStats
+	*SublistStats
 	Total  int         `json:"total"`
 	Offset int         `json:"offset"`
 	Limit  int         `json:"limit"`
@@ -48,7 +48,7 @@ func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 		o.Limit = defaultLimit
 	}
 	o.Offset = max(o.Offset, 0)
-	z := &Subsz{ID: m.Info().ServerID, Now: time.Now().UTC(), Offset: o.Offset, Limit: o.Limit}
+	z := &Subsz{ID: m.Info().ServerID, Now: time.Now().UTC(), SublistStats: new(SublistStats), Offset: o.Offset, Limit: o.Limit}
 	var list []SubDetail
 	accounts, fanout := 0, 0.0
 	for acc := range m.Broker.Accounts() {
@@ -63,13 +63,13 @@ func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 		z.NumMatches += st.Matches
 		z.MaxFanout = max(z.MaxFanout, uint32(st.MaxFanout))
 		fanout += st.AvgFanout
-		if !o.Subs {
+		if !o.Subscriptions {
 			continue
 		}
 		for s := range acc.Subscriptions() {
 			if o.Test == "" || subject.Matches(o.Test, s.Subject()) {
 				d := subDetail(s)
-				d.Account, d.Tag = acc.Name(), acc.DisplayName()
+				d.Account, d.AccountTag = acc.Name(), acc.DisplayName()
 				list = append(list, d)
 			}
 		}

@@ -14,100 +14,100 @@ import (
 
 // Varz is the page of general figures. [M-1]
 type Varz struct {
-	ID                string            `json:"server_id"`
-	Name              string            `json:"server_name"`
-	Version           string            `json:"version"`
-	Build             string            `json:"midge_version"`
-	Proto             int               `json:"proto"`
-	Go                string            `json:"go"`
-	Host              string            `json:"host"`
-	Port              int               `json:"port"`
-	AuthRequired      bool              `json:"auth_required,omitempty"`
-	TLSRequired       bool              `json:"tls_required,omitempty"`
-	TLSVerify         bool              `json:"tls_verify,omitempty"`
-	OCSPPeer          bool              `json:"tls_ocsp_peer_verify,omitempty"`
-	ConnectURLs       []string          `json:"connect_urls,omitempty"`
-	WSConnectURLs     []string          `json:"ws_connect_urls,omitempty"`
-	MaxConn           int               `json:"max_connections"`
-	MaxSubs           int               `json:"max_subscriptions,omitempty"`
-	PingInterval      time.Duration     `json:"ping_interval"`
-	PingMax           int               `json:"ping_max"`
-	HTTPHost          string            `json:"http_host"`
-	HTTPPort          int               `json:"http_port"`
-	HTTPBasePath      string            `json:"http_base_path"`
-	HTTPSPort         int               `json:"https_port"`
-	AuthTimeout       float64           `json:"auth_timeout"`
-	MaxControlLine    int32             `json:"max_control_line"`
-	MaxPayload        int               `json:"max_payload"`
-	MaxPending        int64             `json:"max_pending"`
-	Cluster           ClusterInfo       `json:"cluster"`
-	Gateway           GatewayInfo       `json:"gateway"`
-	Leaf              LeafInfo          `json:"leaf"`
-	MQTT              struct{}          `json:"mqtt"`
-	WebSocket         WebSocketInfo     `json:"websocket"`
-	JetStream         api.Varz          `json:"jetstream"`
-	TLSTimeout        float64           `json:"tls_timeout"`
-	WriteDeadline     time.Duration     `json:"write_deadline"`
-	Start             time.Time         `json:"start"`
-	Now               time.Time         `json:"now"`
-	Uptime            string            `json:"uptime"`
-	Mem               int64             `json:"mem"`
-	Cores             int               `json:"cores"`
-	MaxProcs          int               `json:"gomaxprocs"`
-	MemLimit          int64             `json:"gomemlimit,omitempty"`
-	CPU               float64           `json:"cpu"`
-	Connections       int               `json:"connections"`
-	TotalConnections  uint64            `json:"total_connections"`
-	Routes            int               `json:"routes"`
-	Remotes           int               `json:"remotes"`
-	Leafs             int               `json:"leafnodes"`
-	InMsgs            int64             `json:"in_msgs"`
-	OutMsgs           int64             `json:"out_msgs"`
-	InBytes           int64             `json:"in_bytes"`
-	OutBytes          int64             `json:"out_bytes"`
-	InClientMsgs      int64             `json:"in_client_msgs"`
-	OutClientMsgs     int64             `json:"out_client_msgs"`
-	InClientBytes     int64             `json:"in_client_bytes"`
-	OutClientBytes    int64             `json:"out_client_bytes"`
-	SlowConsumers     int64             `json:"slow_consumers"`
-	StaleConnections  int64             `json:"stale_connections"`
-	StalledClients    int64             `json:"stalled_clients"`
-	Subscriptions     int64             `json:"subscriptions"`
-	HTTPReqStats      map[string]uint64 `json:"http_req_stats"`
-	ConfigLoadTime    time.Time         `json:"config_load_time"`
-	ConfigDigest      string            `json:"config_digest"`
-	Tags              []string          `json:"tags,omitempty"`
-	Metadata          map[string]string `json:"metadata,omitempty"`
-	FeatureFlags      map[string]bool   `json:"feature_flags,omitempty"`
-	Operators         []string          `json:"trusted_operators_jwt,omitempty"`
-	OperatorClaims    []json.RawMessage `json:"trusted_operators_claim,omitempty"`
-	SystemAccount     string            `json:"system_account,omitempty"`
-	TLSCertNotAfter   time.Time         `json:"tls_cert_not_after,omitzero"`
-	SlowConsumerStats KindCounts        `json:"slow_consumer_stats"`
-	StaleConnStats    KindCounts        `json:"stale_connection_stats"`
-	DiskWaits         DiskWaits         `json:"disk_io_wait_stats"`
-	Proxies           *ProxiesInfo      `json:"proxies,omitempty"`
-	OCSPCache         *OCSPCacheInfo    `json:"ocsp_peer_cache,omitempty"`
+	ID                string             `json:"server_id"`
+	Name              string             `json:"server_name"`
+	Version           string             `json:"version"`
+	Build             string             `json:"midge_version"`
+	Proto             int                `json:"proto"`
+	Go                string             `json:"go"`
+	Host              string             `json:"host"`
+	Port              int                `json:"port"`
+	AuthRequired      bool               `json:"auth_required,omitempty"`
+	TLSRequired       bool               `json:"tls_required,omitempty"`
+	TLSVerify         bool               `json:"tls_verify,omitempty"`
+	OCSPPeer          bool               `json:"tls_ocsp_peer_verify,omitempty"`
+	ConnectURLs       []string           `json:"connect_urls,omitempty"`
+	WSConnectURLs     []string           `json:"ws_connect_urls,omitempty"`
+	MaxConn           int                `json:"max_connections"`
+	MaxSubs           int                `json:"max_subscriptions,omitempty"`
+	PingInterval      time.Duration      `json:"ping_interval"`
+	PingMax           int                `json:"ping_max"`
+	HTTPHost          string             `json:"http_host"`
+	HTTPPort          int                `json:"http_port"`
+	HTTPBasePath      string             `json:"http_base_path"`
+	HTTPSPort         int                `json:"https_port"`
+	AuthTimeout       float64            `json:"auth_timeout"`
+	MaxControlLine    int32              `json:"max_control_line"`
+	MaxPayload        int                `json:"max_payload"`
+	MaxPending        int64              `json:"max_pending"`
+	Cluster           ClusterOptsVarz    `json:"cluster"`
+	Gateway           GatewayOptsVarz    `json:"gateway"`
+	Leaf              LeafNodeOptsVarz   `json:"leaf"`
+	MQTT              struct{}           `json:"mqtt"`
+	WebSocket         WebsocketOptsVarz  `json:"websocket"`
+	JetStream         api.Varz           `json:"jetstream"`
+	TLSTimeout        float64            `json:"tls_timeout"`
+	WriteDeadline     time.Duration      `json:"write_deadline"`
+	Start             time.Time          `json:"start"`
+	Now               time.Time          `json:"now"`
+	Uptime            string             `json:"uptime"`
+	Mem               int64              `json:"mem"`
+	Cores             int                `json:"cores"`
+	MaxProcs          int                `json:"gomaxprocs"`
+	MemLimit          int64              `json:"gomemlimit,omitempty"`
+	CPU               float64            `json:"cpu"`
+	Connections       int                `json:"connections"`
+	TotalConnections  uint64             `json:"total_connections"`
+	Routes            int                `json:"routes"`
+	Remotes           int                `json:"remotes"`
+	Leafs             int                `json:"leafnodes"`
+	InMsgs            int64              `json:"in_msgs"`
+	OutMsgs           int64              `json:"out_msgs"`
+	InBytes           int64              `json:"in_bytes"`
+	OutBytes          int64              `json:"out_bytes"`
+	InClientMsgs      int64              `json:"in_client_msgs"`
+	OutClientMsgs     int64              `json:"out_client_msgs"`
+	InClientBytes     int64              `json:"in_client_bytes"`
+	OutClientBytes    int64              `json:"out_client_bytes"`
+	SlowConsumers     int64              `json:"slow_consumers"`
+	StaleConnections  int64              `json:"stale_connections"`
+	StalledClients    int64              `json:"stalled_clients"`
+	Subscriptions     int64              `json:"subscriptions"`
+	HTTPReqStats      map[string]uint64  `json:"http_req_stats"`
+	ConfigLoadTime    time.Time          `json:"config_load_time"`
+	ConfigDigest      string             `json:"config_digest"`
+	Tags              []string           `json:"tags,omitempty"`
+	Metadata          map[string]string  `json:"metadata,omitempty"`
+	FeatureFlags      map[string]bool    `json:"feature_flags,omitempty"`
+	Operators         []string           `json:"trusted_operators_jwt,omitempty"`
+	OperatorClaims    []json.RawMessage  `json:"trusted_operators_claim,omitempty"`
+	SystemAccount     string             `json:"system_account,omitempty"`
+	TLSCertNotAfter   time.Time          `json:"tls_cert_not_after,omitzero"`
+	SlowConsumerStats SlowConsumersStats `json:"slow_consumer_stats"`
+	StaleConnStats    SlowConsumersStats `json:"stale_connection_stats"`
+	DiskWaits         DiskWaits          `json:"disk_io_wait_stats"`
+	Proxies           *ProxiesOptsVarz   `json:"proxies,omitempty"`
+	OCSPCache         *OCSPCacheInfo     `json:"ocsp_peer_cache,omitempty"`
 }
 
-// ProxiesInfo lists the trusted proxies.
-type ProxiesInfo struct {
-	Trusted []ProxyInfo `json:"trusted"`
+// ProxiesOptsVarz lists the trusted proxies.
+type ProxiesOptsVarz struct {
+	Trusted []*ProxyOptsVarz `json:"trusted,omitempty"`
 }
 
-// ProxyInfo is one of them, by its public key.
-type ProxyInfo struct {
+// ProxyOptsVarz is one of them, by its public key.
+type ProxyOptsVarz struct {
 	Key string `json:"key"`
 }
 
 // trustedProxies returns the proxies with these keys, nil if there are none.
-func trustedProxies(keys []string) *ProxiesInfo {
+func trustedProxies(keys []string) *ProxiesOptsVarz {
 	if len(keys) == 0 {
 		return nil
 	}
-	p := &ProxiesInfo{Trusted: make([]ProxyInfo, len(keys))}
+	p := &ProxiesOptsVarz{Trusted: make([]*ProxyOptsVarz, len(keys))}
 	for i, k := range keys {
-		p.Trusted[i].Key = k
+		p.Trusted[i] = &ProxyOptsVarz{Key: k}
 	}
 	return p
 }
@@ -134,20 +134,20 @@ func expiry(c *tls.Config) (first time.Time) {
 	return first
 }
 
-// KindCounts are figures by kind of connection.
-type KindCounts struct {
-	Clients  int64 `json:"clients"`
-	Routes   int64 `json:"routes"`
-	Gateways int64 `json:"gateways"`
-	Leafs    int64 `json:"leafs"`
+// SlowConsumersStats counts slow consumers, or stale connections, by kind of connection.
+type SlowConsumersStats struct {
+	Clients  uint64 `json:"clients"`
+	Routes   uint64 `json:"routes"`
+	Gateways uint64 `json:"gateways"`
+	Leafs    uint64 `json:"leafs"`
 }
 
-func kindCounts(by map[core.Kind]int64) (c KindCounts, total int64) {
-	c = KindCounts{
-		Clients: by[core.KindClient], Routes: by[core.KindRoute], Gateways: by[core.KindGateway],
-		Leafs: by[core.KindLeafHub] + by[core.KindLeafSpoke],
+func kindCounts(by map[core.Kind]int64) (c SlowConsumersStats, total int64) {
+	c = SlowConsumersStats{
+		Clients: uint64(by[core.KindClient]), Routes: uint64(by[core.KindRoute]), Gateways: uint64(by[core.KindGateway]),
+		Leafs: uint64(by[core.KindLeafHub] + by[core.KindLeafSpoke]),
 	}
-	return c, c.Clients + c.Routes + c.Gateways + c.Leafs
+	return c, int64(c.Clients + c.Routes + c.Gateways + c.Leafs)
 }
 
 // Figures returns the measured fields of Varz without the configuration: servers send
@@ -191,7 +191,7 @@ func (m *Monitor) Varz() *Varz {
 		v.MemLimit = l
 	}
 	if c := m.Cluster(); c != nil {
-		v.Cluster = *c
+		v.Cluster = c.Info
 	}
 	if g := m.Gateways(); g != nil {
 		v.Gateway = g.Info

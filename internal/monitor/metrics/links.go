@@ -35,10 +35,10 @@ func (s *sink) routez(z *monitor.Routez) {
 // gatewayz shows each gateway connection in both directions.
 func (s *sink) gatewayz(z *monitor.Gatewayz) {
 	local := label{"gateway_name", z.Name}
-	for name, g := range z.Outbound {
+	for name, g := range z.OutboundGateways {
 		s.gateway("gnatsd_gatewayz_outbound_gateway_", g, local, label{"remote_gateway_name", name})
 	}
-	for name, list := range z.Inbound {
+	for name, list := range z.InboundGateways {
 		for _, g := range list {
 			s.gateway("gnatsd_gatewayz_inbound_gateway_", g, local, label{"remote_gateway_name", name})
 		}
@@ -47,8 +47,8 @@ func (s *sink) gatewayz(z *monitor.Gatewayz) {
 
 func (s *sink) gateway(prefix string, g *monitor.RemoteGatewayz, labels ...label) {
 	c := g.Connection
-	labels = with(labels, label{"cid", number(c.CID)})
-	s.gauge(prefix+"configured", boolean(g.Configured), labels...)
+	labels = with(labels, label{"cid", number(c.Cid)})
+	s.gauge(prefix+"configured", boolean(g.IsConfigured), labels...)
 	prefix += "conn_"
 	s.gauge(prefix+"pending_bytes", float64(c.Pending), labels...)
 	s.traffic(prefix, traffic{c.InMsgs, c.OutMsgs, c.InBytes, c.OutBytes}, labels...)
@@ -62,7 +62,7 @@ func (s *sink) gateway(prefix string, g *monitor.RemoteGatewayz, labels ...label
 
 // leafz shows each leafnode connection.
 func (s *sink) leafz(z *monitor.Leafz) {
-	s.gauge("gnatsd_leafz_conn_nodes_total", float64(z.Num))
+	s.gauge("gnatsd_leafz_conn_nodes_total", float64(z.NumLeafs))
 	for _, l := range z.Leafs {
 		labels := []label{{"id", number(l.ID)}, {"name", l.Name}, {"account", l.Account}, {"ip", l.IP}, {"port", strconv.Itoa(l.Port)}}
 		s.traffic("gnatsd_leafz_conn_", traffic{l.InMsgs, l.OutMsgs, l.InBytes, l.OutBytes}, labels...)

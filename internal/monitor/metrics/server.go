@@ -117,7 +117,7 @@ func (s *sink) accstatz(z *monitor.Accstatz) {
 
 // healthz shows 1 for a healthy server, and the word it answers. It reports whether the page
 // says anything of the server's health, which one that is not ready does not.
-func (s *sink) healthz(h *monitor.Health, status int) bool {
+func (s *sink) healthz(h *monitor.HealthStatus, status int) bool {
 	if status != http.StatusOK && status != http.StatusServiceUnavailable {
 		return false
 	}

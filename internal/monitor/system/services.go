@@ -254,7 +254,7 @@ func (s *System) accountServices() map[string]answer {
 				return nil, err
 			}
 			o.Account, _ = accountOf(r.subject, prefix)
-			o.Subs = true
+			o.Subscriptions = true
 			return m.Subsz(o)
 		},
 		prefix + "*.LEAFZ": func(r *request) (any, error) {

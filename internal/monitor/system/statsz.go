@@ -31,9 +31,9 @@ type Statsz struct {
 	ReceivedFromClients monitor.DataStats `json:"received_from_clients"`
 	SlowConsumers       int64             `json:"slow_consumers"`
 
-	SlowConsumerStats *monitor.KindCounts `json:"slow_consumer_stats,omitempty"`
-	StaleConnections  int64               `json:"stale_connections,omitempty"`
-	StaleConnStats    *monitor.KindCounts `json:"stale_connection_stats,omitempty"`
+	SlowConsumerStats *monitor.SlowConsumersStats `json:"slow_consumer_stats,omitempty"`
+	StaleConnections  int64                       `json:"stale_connections,omitempty"`
+	StaleConnStats    *monitor.SlowConsumersStats `json:"stale_connection_stats,omitempty"`
 
 	Routes        []RouteStat   `json:"routes,omitempty"`
 	Gateways      []GatewayStat `json:"gateways,omitempty"`
