@@ -1,0 +1,211 @@
+package main
+
+import (
+	"fmt"
+	"go/types"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A generator writes the file. Line directives make the compiler report an error by the name that was used.
+type generator struct {
+	body    strings.Builder
+	helpers strings.Builder
+	imports map[string]string        // names by path
+	public  map[types.Type]string    // how a program names the types of the packages
+	visited map[*types.TypeName]bool // internal types whose members are used already
+	n       int                      // identifiers made
+}
+
+// generate returns the source of the file.
+func generate(packages []*types.Package) string {
+	g := &generator{imports: map[string]string{}, public: map[types.Type]string{}, visited: map[*types.TypeName]bool{}}
+	var objects []types.Object
+	for _, p := range packages {
+		for _, name := range p.Scope().Names() {
+			o := p.Scope().Lookup(name)
+			if !o.Exported() || isGeneric(o.Type()) {
+				continue
+			}
+			objects = append(objects, o)
+			if alias, ok := o.(*types.TypeName); ok && alias.IsAlias() {
+				g.public[types.Unalias(o.Type())] = g.qualify(p) + "." + name
+			}
+		}
+	}
+	for _, o := range objects {
+		g.useObject(o)
+	}
+	var head strings.Builder
+	for _, path := range slices.Sorted(maps.Keys(g.imports)) {
+		if name := g.imports[path]; strings.Contains(g.body.String(), name+".") {
+			fmt.Fprintf(&head, "import %s %q\n", name, path)
+		}
+	}
+	return "package program\n" + head.String() + g.helpers.String() + g.body.String()
+}
+
+func isGeneric(t types.Type) bool {
+	g, ok := t.(interface{ TypeParams() *types.TypeParamList })
+	return ok && g.TypeParams().Len() > 0
+}
+
+var notLetters = regexp.MustCompile(`\W`)
+
+// qualify returns the name under which the file imports a package.
+func (g *generator) qualify(p *types.Package) string {
+	g.imports[p.Path()] = "_" + notLetters.ReplaceAllString(p.Path(), "_") + "_pkg"
+	return g.imports[p.Path()]
+}
+
+func (g *generator) newName() string {
+	g.n++
+	return fmt.Sprint("v", g.n)
+}
+
+// emit writes a statement that uses what.
+func (g *generator) emit(what, format string, args ...any) {
+	fmt.Fprintf(&g.body, "//line %s:1\n%s\n", what, fmt.Sprintf(format, args...))
+}
+
+// useObject writes a function that uses a name of a package.
+func (g *generator) useObject(o types.Object) {
+	what, name := o.Pkg().Name()+"."+o.Name(), g.qualify(o.Pkg())+"."+o.Name()
+	g.emit(what, "func _() {")
+	switch o.(type) {
+	case *types.Const:
+		g.emit(what, "const _ = %s", name)
+		if b, ok := o.Type().(*types.Basic); !ok || b.Info()&types.IsUntyped == 0 {
+			g.useValue(what, name, o.Type())
+		}
+	case *types.TypeName:
+		g.emit(what, "var v %s", name)
+		g.useMembers(what, "v", types.Unalias(o.Type()))
+	default:
+		g.useValue(what, name, o.Type())
+	}
+	g.emit(what, "}")
+}
+
+// useMembers uses the fields and methods of the variable v, and compares it if its type allows that.
+func (g *generator) useMembers(what, v string, t types.Type) {
+	g.emit(what, "_ = %s", v)
+	if types.Comparable(t) {
+		g.emit(what, "_ = %[1]s == %[1]s", v)
+	}
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for f := range s.Fields() {
+			if f.Exported() {
+				g.useValue(what+"."+f.Name(), v+"."+f.Name(), f.Type())
+			}
+		}
+	}
+	if i, ok := t.Underlying().(*types.Interface); !ok {
+		t = types.NewPointer(t)
+	} else if name, ok := g.spell(i); ok {
+		g.emit(what, "%s = (%s)(nil)", v, name) // an implementation of the program's own
+	}
+	for m := range types.NewMethodSet(t).Methods() {
+		if o := m.Obj(); o.Exported() {
+			g.useValue(what+"."+o.Name(), v+"."+o.Name(), m.Type())
+		}
+	}
+}
+
+// useValue requires an expression to have its type. If a program cannot name the type, it uses its parts.
+func (g *generator) useValue(what, expr string, t types.Type) {
+	v := g.newName()
+	g.emit(what, "%s := %s; _ = %[1]s", v, expr)
+	if name, ok := g.spell(t); ok {
+		g.emit(what, "var _ *%s = &%s", name, v)
+		return
+	}
+	switch t := types.Unalias(t).(type) {
+	case *types.Pointer:
+		g.useValue(what, "*"+v, t.Elem())
+	case *types.Slice:
+		g.useValue(what, v+"[0]", t.Elem())
+	case *types.Map:
+		g.emit(what, "for _, element := range %s {", v)
+		g.useValue(what, "element", t.Elem())
+		g.emit(what, "}")
+	case *types.Signature:
+		g.useSignature(what, v, t)
+	case *types.Named:
+		if !g.visited[t.Obj()] {
+			g.visited[t.Obj()] = true
+			g.useMembers(what, v, t)
+		}
+	}
+}
+
+// useSignature gets a value of each parameter and result of the function f by type inference, and uses it.
+func (g *generator) useSignature(what, f string, s *types.Signature) {
+	vars := slices.AppendSeq(slices.Collect(s.Params().Variables()), s.Results().Variables())
+	names := make([]string, len(vars))
+	for i := range names {
+		names[i] = g.newName()
+	}
+	params := slices.Clone(names[:s.Params().Len()])
+	if s.Variadic() {
+		last := len(params) - 1
+		params[last] = "..." + params[last]
+		vars[last] = types.NewParam(0, nil, "", vars[last].Type().(*types.Slice).Elem())
+	}
+	split, all := g.newName(), strings.Join(names, ", ")
+	fmt.Fprintf(&g.helpers, "func %s[%s any](func(%s) (%s)) (%[2]s) { panic(0) }\n",
+		split, all, strings.Join(params, ", "), strings.Join(names[len(params):], ", "))
+	g.emit(what, "%s := %s(%s)", all, split, f)
+	for i, v := range vars {
+		g.useValue(what, names[i], v.Type())
+	}
+}
+
+// spell returns a type as a program writes it, and reports whether a program can.
+func (g *generator) spell(t types.Type) (name string, ok bool) {
+	ok = true
+	var spell func(t types.Type) string
+	tuple := func(t *types.Tuple, variadic bool) string {
+		var list []string
+		for v := range t.Variables() {
+			list = append(list, spell(v.Type()))
+		}
+		if variadic {
+			list[len(list)-1] = "..." + strings.TrimPrefix(list[len(list)-1], "[]")
+		}
+		return "(" + strings.Join(list, ", ") + ")"
+	}
+	spell = func(t types.Type) string {
+		switch t := types.Unalias(t).(type) {
+		case *types.Named:
+			if alias, found := g.public[t]; found {
+				return alias
+			}
+			if o := t.Obj(); o.Pkg() != nil && (!o.Exported() || strings.Contains(o.Pkg().Path(), "/internal/")) {
+				ok = false
+			}
+			return types.TypeString(t, g.qualify)
+		case *types.Pointer:
+			return "*" + spell(t.Elem())
+		case *types.Slice:
+			return "[]" + spell(t.Elem())
+		case *types.Map:
+			return "map[" + spell(t.Key()) + "]" + spell(t.Elem())
+		case *types.Signature:
+			return "func" + tuple(t.Params(), t.Variadic()) + tuple(t.Results(), false)
+		case *types.Interface:
+			methods := ""
+			for m := range t.Methods() {
+				ok = ok && m.Exported()
+				methods += m.Name() + strings.TrimPrefix(spell(m.Type()), "func") + ";"
+			}
+			return "interface{" + methods + "}"
+		default:
+			return types.TypeString(t, g.qualify)
+		}
+	}
+	name = spell(t)
+	return name, ok
+}
