@@ -22,7 +22,7 @@ func TestCrashUnderLoad(t *testing.T) {
 	from, to := testutil.Seeds(120)
 	for seed := from; seed < to; seed++ {
 		if err := crashUnderLoad(seed); err != nil {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestFaultsThenCrash(t *testing.T) {
 				err = l.recovers(disk)
 			}
 			if err != nil {
-				t.Fatalf("seed %d: life %d, %v: %v (MIDGE_CRASH_SEED=%d runs it alone)\n%s", seed, life, cause, err, seed, l.bench.logged)
+				t.Fatalf("seed %d: life %d, %v: %v (MIDGE_SEED=%d runs it alone)\n%s", seed, life, cause, err, seed, l.bench.logged)
 			}
 		}
 	}

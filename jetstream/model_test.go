@@ -130,7 +130,7 @@ func TestModel(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		r := &modelRun{t: t, rng: rand.New(rand.NewPCG(seed, 9))}
 		if err := r.run(); err != nil {
-			t.Fatalf("seed %d, step %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, r.steps, err, seed)
+			t.Fatalf("seed %d, step %d: %v (MIDGE_SEED=%d runs it alone)", seed, r.steps, err, seed)
 		}
 	}
 }

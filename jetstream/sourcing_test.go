@@ -29,7 +29,7 @@ func TestCopiesLoseNothing(t *testing.T) {
 			defer p.stop()
 			err := p.run()
 			if err != nil {
-				t.Fatalf("seed %d (%s): %v (MIDGE_CRASH_SEED=%d runs it alone)\nedge:\n%s\nhub:\n%s", seed, p, err, seed, p.edge.logged, p.hub.logged)
+				t.Fatalf("seed %d (%s): %v (MIDGE_SEED=%d runs it alone)\nedge:\n%s\nhub:\n%s", seed, p, err, seed, p.edge.logged, p.hub.logged)
 			}
 		})
 	}

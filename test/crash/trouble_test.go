@@ -86,7 +86,7 @@ var troubles = []trouble{
 func TestCopiesOutliveTrouble(t *testing.T) {
 	from, _ := testutil.Seeds(1)
 	for seed := from; seed < from+uint64(max(*kills/20, 1)); seed++ {
-		t.Run(fmt.Sprint("MIDGE_CRASH_SEED=", seed), func(t *testing.T) { makeTrouble(t, seed) })
+		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) { makeTrouble(t, seed) })
 	}
 }
 

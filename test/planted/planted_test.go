@@ -101,7 +101,7 @@ func (d *defect) runTest(flags ...string) (string, error) {
 	cmd.Dir = root
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MIDGE_") })
 	if d.seeds > 0 {
-		cmd.Env = append(cmd.Env, fmt.Sprint("MIDGE_CRASH_SEEDS=", d.seeds))
+		cmd.Env = append(cmd.Env, fmt.Sprint("MIDGE_SEEDS=", d.seeds))
 	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -1,4 +1,4 @@
-// Package logtest records log lines for tests.
+// Package testutil has what tests of several packages share: a logger that records, and the seeds of random tests.
 package testutil
 
 import (

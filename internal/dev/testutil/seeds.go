@@ -1,4 +1,3 @@
-// Package seedtest says which seeds random tests run with.
 package testutil
 
 import (
@@ -7,19 +6,18 @@ import (
 	"testing"
 )
 
-// Seeds returns the seeds of a test that usually has n random runs, to excluded.
-// MIDGE_CRASH_SEEDS changes their number, MIDGE_CRASH_FROM takes others, and
-// MIDGE_CRASH_SEED runs a single one.
+// Seeds returns the seeds [from, to) of a random test that usually has n runs. MIDGE_SEED is the first seed and
+// MIDGE_SEEDS their number; MIDGE_SEED alone selects a single one. With -short a tenth of them is left.
 func Seeds(n int) (from, to uint64) {
-	if one, err := strconv.ParseUint(os.Getenv("MIDGE_CRASH_SEED"), 10, 64); err == nil {
-		return one, one + 1
+	from, err := strconv.ParseUint(os.Getenv("MIDGE_SEED"), 10, 64) // 0 without it
+	if err == nil {
+		n = 1
 	}
-	if other, err := strconv.Atoi(os.Getenv("MIDGE_CRASH_SEEDS")); err == nil {
-		n = other
+	if count, err := strconv.Atoi(os.Getenv("MIDGE_SEEDS")); err == nil {
+		n = count
 	}
 	if testing.Short() {
 		n = max(n/10, 1)
 	}
-	from, _ = strconv.ParseUint(os.Getenv("MIDGE_CRASH_FROM"), 10, 64) // 0 without it
 	return from, from + uint64(n)
 }

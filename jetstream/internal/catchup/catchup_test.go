@@ -561,7 +561,7 @@ func TestCopiesStayTheSame(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
 		w, err := simulate(seed, 30_000, seed%2 == 0, false)
 		if err != nil {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 		turns += len(w.agreed)
 		total.installed, total.fromCopies = total.installed+w.installed, total.fromCopies+w.fromCopies
@@ -590,7 +590,7 @@ func TestDamagedCopyHeals(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, seed)
 		w, err := simulate(seed, 20_000, false, true)
 		if err != nil {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 		flipped, fetched = flipped+w.flipped, fetched+w.fetched
 	}

@@ -131,7 +131,7 @@ func TestListsAreTheSame(t *testing.T) {
 		want := leader.ids()
 		for i, s := range y.servers {
 			if got := s.ids(); !maps.Equal(got, want) || !maps.Equal(s.told, want) {
-				t.Fatalf("seed %d: server %d has %v and was told %v, want %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, i, got, s.told, want, seed)
+				t.Fatalf("seed %d: server %d has %v and was told %v, want %v (MIDGE_SEED=%d runs it alone)", seed, i, got, s.told, want, seed)
 			}
 		}
 	}

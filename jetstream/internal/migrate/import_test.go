@@ -157,7 +157,7 @@ func TestImportSurvivesCrashes(t *testing.T) {
 			checkCopy(t, disk)
 		}
 		if r := importFrom(t, disk, root, Options{}); r.Err != nil || !checkCopy(t, disk) {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, r.Err, seed)
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, r.Err, seed)
 		}
 	}
 }

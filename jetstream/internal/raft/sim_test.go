@@ -79,7 +79,7 @@ type world struct {
 
 // logf notes what happens, for whoever looks into one seed.
 func (w *world) logf(format string, args ...any) {
-	if os.Getenv("MIDGE_CRASH_SEED") != "" {
+	if os.Getenv("MIDGE_SEED") != "" && os.Getenv("MIDGE_SEEDS") == "" {
 		w.log = append(w.log, fmt.Sprintf("\nstep %d: "+format, append([]any{w.steps}, args...)...))
 	}
 }
@@ -771,7 +771,7 @@ func runSeeds(t *testing.T, from, to uint64, forgets bool) {
 		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
 		w, err := simulate(seed, simSteps, noDefect, forgets)
 		if err != nil {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d tells how it came to this)%s", seed, err, seed, strings.Join(w.log, ""))
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d tells how it came to this)%s", seed, err, seed, strings.Join(w.log, ""))
 		}
 		a, b := &total.stats, &w.stats
 		a.acked, a.leaders, a.takenBack, a.installed = a.acked+b.acked, a.leaders+b.leaders, a.takenBack+b.takenBack, a.installed+b.installed

@@ -27,7 +27,7 @@ func TestLeadLostBetweenTurns(t *testing.T) {
 			r := newRivals(t, seed)
 			defer r.stop()
 			if err := r.run(); err != nil {
-				t.Fatalf("seed %d, step %d: %v (MIDGE_CRASH_SEED=%d runs it alone)\n%s", seed, r.steps, err, seed, strings.Join(r.told, "\n"))
+				t.Fatalf("seed %d, step %d: %v (MIDGE_SEED=%d runs it alone)\n%s", seed, r.steps, err, seed, strings.Join(r.told, "\n"))
 			}
 			lost, back = lost+r.lost, back+r.back
 		})

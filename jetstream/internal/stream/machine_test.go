@@ -486,7 +486,7 @@ func TestStreamWithCopies(t *testing.T) {
 			all := newMembers(t, seed)
 			defer all.stopAll()
 			if err := all.run(20_000); err != nil {
-				t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+				t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 			}
 			stored, done, installed = stored+len(all.stored), done+len(all.done), installed+all.installed
 			leaders, stops = leaders+all.leaders, stops+all.stops

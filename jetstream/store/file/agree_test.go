@@ -172,7 +172,7 @@ func TestCopiesAgree(t *testing.T) {
 			}
 		}
 		if err != nil {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 		backs, changes = backs+a.backs, changes+len(a.log)
 	}

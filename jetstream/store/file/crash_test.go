@@ -37,7 +37,7 @@ func TestCrashAnywhere(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		if err := crashOnce(seed); err != nil {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 	}
 }
@@ -144,7 +144,7 @@ func TestKillAnywhere(t *testing.T) {
 		for _, level := range []SyncLevel{SyncAlways, SyncInterval} {
 			n, err := killOnce(seed, level)
 			if err != nil {
-				t.Fatalf("seed %d, level %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, level, err, seed)
+				t.Fatalf("seed %d, level %d: %v (MIDGE_SEED=%d runs it alone)", seed, level, err, seed)
 			}
 			torn += n
 		}
@@ -299,7 +299,7 @@ func TestCrashAtLowerLevels(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, seed)
 		for _, level := range []SyncLevel{SyncInterval, SyncAsync} {
 			if err := crashLow(seed, level); err != nil {
-				t.Fatalf("seed %d, level %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, level, err, seed)
+				t.Fatalf("seed %d, level %d: %v (MIDGE_SEED=%d runs it alone)", seed, level, err, seed)
 			}
 		}
 	}

@@ -438,7 +438,7 @@ func TestCrashAnywhere(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		if err := crashOnce(seed); err != nil {
-			t.Fatalf("seed %d: %v (MIDGE_CRASH_SEED=%d runs it alone)", seed, err, seed)
+			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
 	}
 }
