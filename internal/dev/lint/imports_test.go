@@ -116,7 +116,7 @@ var graph = []layer{
 	{packages: []string{"internal/monitor/metrics"}, may: []string{"internal/monitor", "jetstream/api", prometheus}},
 	{ // The system account responds with the monitoring pages.
 		packages: []string{"internal/monitor", "internal/monitor/system"},
-		may:      join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid),
+		may:      join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),
 	},
 
 	// Spans and pages know nothing of the server.
