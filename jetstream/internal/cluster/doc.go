@@ -1,18 +1,22 @@
-// Package cluster is this server's part in the state that servers with streams share: the list of
-// all streams (jetstream/internal/meta), replicated as a group of jetstream/internal/raft.
+// Package cluster is this server as a node of a JetStream cluster. It drives the server's Raft groups
+// (jetstream/internal/raft), and bootstraps and changes the meta group (jetstream/internal/meta), which
+// assigns streams to servers.
 //
-//	driver.go   runs the groups: gives them a clock, a disk and a network
-//	wire.go     how their frames travel, and how much of them may be under way
-//	member.go   what each server announces about itself, each second
-//	founding.go which server begins the list when there is none
-//	site.go     the list: opening, joining, changing and leaving it
-//	membership.go which servers vote in the meta group; removal and renaming
+//	node.go        opens and closes the node, and proposes changes to the meta group
+//	driver.go      runs the groups: gives them a clock, a disk and a network
+//	wire.go        the messages that carry their frames, and flow control
+//	peer.go        what each server announces about itself, each second
+//	bootstrap.go   which server bootstraps the meta group, and when a server leaves one
+//	maintain.go    the periodic work on the meta group
+//	membership.go  which servers vote in the meta group; removal (renaming is in rename.go)
+//	registrar.go   assigns and unassigns streams through the meta leader
+//	placer.go      chooses the servers for a stream
 //
-// # How a list begins
+// # Bootstrap
 //
-// Each server is told how many servers to expect (Options.Size). Servers without a list choose a
-// founder, the first by name of those that hear each other. Once a majority has chosen it, it
-// founds the list and adds the others. A list may not be used before a majority of all servers
-// belongs to it, and each server belongs to one list only: so two lists are never in use, however
-// slowly servers start. A list that never comes into use is abandoned.
+// Each server is told how many servers to expect (Options.Size). Servers without a meta group choose a
+// bootstrap server, the first by name of those that hear each other. Once a majority has chosen it, it
+// creates the meta group and adds the others. A meta group may not be used before a majority of all
+// servers belongs to it, and each server belongs to only one: so two are never in use, however slowly
+// servers start. A meta group that never comes into use is abandoned.
 package cluster

@@ -24,21 +24,21 @@ const (
 	fullPause = time.Second
 	// maintainInterval is how often the journal frees disk space.
 	maintainInterval = time.Second
-	// quickBytes is the size up to which a frame is processed on the goroutine that received it.
-	quickBytes = 64 << 10
-	// maxQuickWrites is how many batches the goroutine that runs the groups writes itself, if they need no
+	// inlineBytes is the size up to which a frame is processed on the goroutine that received it.
+	inlineBytes = 64 << 10
+	// maxInlineWrites is how many batches the goroutine that runs the groups writes itself, if they need no
 	// sync.
-	maxQuickWrites = 4
+	maxInlineWrites = 4
 )
 
-// errStopped means that the groups of this server have ended.
+// errStopped means that the groups of this server have stopped.
 var errStopped = errors.New("the groups of this server have ended")
 
-// driverOptions are what a driver needs.
+// driverOptions configure a driver.
 type driverOptions struct {
 	server  string
 	journal *journal.Journal
-	// boot, unsynced and allCurrent are those of quorum.Options.
+	// boot, unsynced and allCurrent are those of raft.Options.
 	boot       uint64
 	unsynced   bool
 	allCurrent func() bool
@@ -49,7 +49,7 @@ type driverOptions struct {
 	tick func()
 	// after is called when something may have changed, on the same goroutine.
 	after func()
-	logf  func(format string, v ...any) // of warnings
+	logf  func(format string, v ...any) // logs a warning
 }
 
 // driver runs the groups of a server, and writes their journal on a goroutine of its own. A goroutine
@@ -57,11 +57,11 @@ type driverOptions struct {
 // goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
 type driver struct {
 	opt  driverOptions
-	run  uint64 // of this driver
+	run  uint64 // random ID of this run of the server
 	host *raft.Host
 
 	events  *queue.Queue[func()]
-	writes  chan *raft.Batch // has room for the single batch in flight
+	writes  chan *raft.Batch // buffers the single batch in flight
 	clock   *time.Ticker
 	stop    chan struct{}
 	workers group.Group
@@ -71,10 +71,10 @@ type driver struct {
 	busy sync.Mutex // held by the goroutine that runs the groups; guards all below
 
 	wires    map[string]*wire // by server
-	message  []byte           // memory for the next message
-	batch    []func()         // memory for events
-	notified []raft.Listener  // machines that got work from their groups in this turn
-	stride   int              // ticks for each beat of clock
+	message  []byte           // buffer for the next message
+	batch    []func()         // buffer for events
+	notified []raft.Listener  // state machines that got work from their groups in this turn
+	stride   int              // Raft ticks for each tick of clock
 	stopped  bool
 }
 
@@ -94,10 +94,10 @@ func newDriver(opt driverOptions) (*driver, error) {
 func (d *driver) start() {
 	d.workers.Go("groups", d.loop)
 	d.workers.Go("groups' journal", d.writeBatches)
-	d.workers.Go("groups' upkeep", func() { group.Every(maintainInterval, d.stop, d.maintainJournal) })
+	d.workers.Go("groups' maintenance", func() { group.Every(maintainInterval, d.stop, d.maintainJournal) })
 }
 
-// maintainJournal frees the disk space of what the groups have cut from their logs.
+// maintainJournal frees the disk space of compacted log entries.
 func (d *driver) maintainJournal() {
 	err := d.opt.journal.Maintain()
 	if err != nil && !d.failing && !errors.Is(err, store.ErrFull) { // writeBatch reports a full disk
@@ -106,7 +106,7 @@ func (d *driver) maintainJournal() {
 	d.failing = err != nil
 }
 
-// close ends the groups on this server. Everything they have confirmed is on disk.
+// close stops the groups on this server. Everything they have acknowledged is on disk.
 func (d *driver) close() {
 	close(d.stop)
 	d.events.Close()
@@ -117,7 +117,7 @@ func (d *driver) close() {
 	d.workers.Wait()
 }
 
-// Send implements quorum.Transport.
+// Send implements raft.Transport.
 func (d *driver) Send(server string, frame []byte) {
 	m := d.findWire(server).wrapFrame(d.message[:0], d.opt.server, d.run, frame)
 	if m == nil {
@@ -145,7 +145,7 @@ func (d *driver) receive(message []byte, later bool) error {
 		return err
 	}
 	add := d.events.Push
-	if later && len(frame) <= quickBytes {
+	if later && len(frame) <= inlineBytes {
 		add = d.events.PushQuietly
 	}
 	add(func() {
@@ -157,8 +157,8 @@ func (d *driver) receive(message []byte, later bool) error {
 	return nil
 }
 
-// isOverrun reports whether too many events wait to accept more from other servers, which will send
-// again.
+// isOverrun reports whether the event queue is too long to accept frames from other servers, which will resend
+// them.
 func (d *driver) isOverrun() bool { return d.events.Len() >= maxEvents }
 
 // call runs f on the goroutine of the groups and waits for it. f itself must not wait for anything.
@@ -169,7 +169,7 @@ func (d *driver) call(f func()) error {
 		d.busy.Unlock()
 		return errStopped
 	}
-	d.runEvents() // in the order in which they came
+	d.runEvents() // earlier events come first
 	f()
 	d.endTurn(raft.Listener.Notify)
 	return nil
@@ -212,7 +212,7 @@ func (d *driver) loop() {
 	}
 }
 
-// tickGroups advances the groups' clock, and slows its beat when all of them rest: waking up is most
+// tickGroups advances the groups' clock, and slows the ticker when all of them are quiesced: waking up is most
 // of what an idle server does.
 func (d *driver) tickGroups() {
 	for range d.stride {
@@ -239,14 +239,14 @@ func (d *driver) runEvents() {
 	}
 }
 
-// endTurn does all pending work of the groups, unlocks them, and calls wake for each machine that
-// has work.
+// endTurn does all pending work of the groups, unlocks them, and calls wake for each state machine that has
+// work.
 func (d *driver) endTurn(wake func(raft.Listener)) {
 	b := d.workOnGroups()
-	for n := 0; n < maxQuickWrites && b != nil && !b.WaitsForDisk(); n++ {
+	for n := 0; n < maxInlineWrites && b != nil && !b.WaitsForDisk(); n++ {
 		err := b.Write()
 		if errors.Is(err, store.ErrFull) {
-			break // writeBatches waits for room, on its own goroutine
+			break // writeBatches waits for space, on its own goroutine
 		}
 		d.host.Written(b, err)
 		b = d.workOnGroups()
@@ -279,7 +279,7 @@ func (d *driver) unlockAndNotify(wake func(raft.Listener)) {
 	}
 }
 
-// notify schedules a machine to be woken at the end of this turn.
+// notify schedules a state machine to be woken at the end of this turn.
 func (d *driver) notify(l raft.Listener) {
 	if n := len(d.notified); n == 0 || d.notified[n-1] != l {
 		d.notified = append(d.notified, l)
@@ -306,11 +306,11 @@ func (d *driver) writeBatches() {
 	}
 }
 
-// writeBatch writes a batch. On a full disk the groups wait here until there is room.
+// writeBatch writes a batch. On a full disk the groups wait here until there is space.
 func (d *driver) writeBatch(b *raft.Batch) error {
 	err := b.Write()
 	if errors.Is(err, store.ErrFull) {
-		err = b.Write() // the store now asks for no more space than it needs
+		err = b.Write() // on a retry the store allocates no more space than it needs
 	}
 	defer d.stalled.Store(nil)
 	for ; errors.Is(err, store.ErrFull); err = b.Write() {

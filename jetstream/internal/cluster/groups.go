@@ -18,7 +18,7 @@ import (
 // PeerID returns the ID under which a server appears in groups. [JC-6]
 func PeerID(server string) string { return token.ShortName(server, 8) }
 
-// localGroup is a group on this server: a stream's or, if stream is nil, the list's.
+// localGroup is a Raft group on this server: a stream's or, if stream is nil, the meta group.
 type localGroup struct {
 	account string
 	name    string // in the journal
@@ -30,7 +30,7 @@ type localGroup struct {
 func (node *Node) eachGroup(f func(g *raft.Group, l localGroup)) error {
 	return node.driver.call(func() {
 		if node.group != nil {
-			f(node.group, localGroup{account: node.opt.System, name: node.self.List})
+			f(node.group, localGroup{account: node.opt.System, name: node.self.MetaGroup})
 		}
 		if node.meta == nil {
 			return
@@ -43,8 +43,8 @@ func (node *Node) eachGroup(f func(g *raft.Group, l localGroup)) error {
 	})
 }
 
-// userName returns the name of a group as users see it, and that of its stream.
-func (l *localGroup) userName() (group, stream string) {
+// displayName returns the name of a group as users see it, and that of its stream.
+func (l *localGroup) displayName() (group, stream string) {
 	if l.stream == nil {
 		return api.ListGroup, ""
 	}
@@ -55,7 +55,7 @@ func (l *localGroup) userName() (group, stream string) {
 	return api.GroupName("S", c, c.Replicas, l.stream.ID), c.Name
 }
 
-// Raftz describes the groups of this server, all or those that are asked for. [JC-103]
+// Raftz describes the groups of this server that match the options. [JC-103]
 func (node *Node) Raftz(o api.RaftzOptions) api.Raftz {
 	if o.Account == "" && !o.All {
 		o.Account = node.opt.System
@@ -70,7 +70,7 @@ func (node *Node) Raftz(o api.RaftzOptions) api.Raftz {
 	z := make(api.Raftz)
 	for i := range list {
 		l := &list[i]
-		name, stream := l.userName()
+		name, stream := l.displayName()
 		if o.Group != "" && o.Group != name {
 			continue
 		}
@@ -109,16 +109,15 @@ func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 	return g
 }
 
-// Rescue lets this server go on alone with a group that has lost most of its members for good: a
-// stream's group or the list's, named as in Raftz. It is refused if the group could still elect a
-// leader.
+// Rescue makes this server the only member of a group that has permanently lost most of its members: a
+// stream's group or the meta group, named as in Raftz. It is refused if the group could still elect a leader.
 func (node *Node) Rescue(q api.RescueRequest) error {
 	err := fmt.Errorf("this server has no copy in group %q of account %q that is open", q.Group, q.Account)
 	ended := node.eachGroup(func(_ *raft.Group, l localGroup) {
 		if l.account != q.Account || l.stream != nil && !strings.HasSuffix(q.Group, l.stream.ID) {
 			return
 		}
-		name, _ := l.userName()
+		name, _ := l.displayName()
 		if name != q.Group {
 			return
 		}
@@ -131,17 +130,17 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 	return errors.Join(ended, err)
 }
 
-// quarantineMeta moves aside a list that the other servers have gone on without, so that this server
-// can get theirs.
-func (node *Node) quarantineMeta(list string) {
-	to, err := journal.Quarantine(node.opt.Store.FS, path.Join(node.opt.Store.Dir, list))
+// quarantineMeta quarantines the store of a meta group that was rescued without this server, so that this
+// server can catch up from the others.
+func (node *Node) quarantineMeta(group string) {
+	to, err := journal.Quarantine(node.opt.Store.FS, path.Join(node.opt.Store.Dir, group))
 	if err != nil {
 		node.opt.Log.Errorf("JetStream cluster: quarantine the old meta store: %v", err)
 		return
 	}
 	node.opt.Log.Errorf("JetStream cluster: the meta group was rescued while this server was away; the local meta store is quarantined as %s, and the server catches up from the leader", to)
 	node.driver.events.Push(func() {
-		if err := node.driver.host.AbandonMember(list); err != nil {
+		if err := node.driver.host.AbandonMember(group); err != nil {
 			node.opt.Log.Errorf("JetStream cluster: %v", err)
 		}
 	})

@@ -1,23 +1,33 @@
 package cluster
 
-import "github.com/midge-nats/midge/jetstream/internal/meta"
+import (
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+)
 
-// metaMachine is the list as a machine of its group. It notes what has been agreed on.
+// metaMachine is the meta group's state machine. It tracks the commit index, and completes the changes and
+// reads that wait for it.
 type metaMachine struct {
 	*meta.StateMachine
 	node      *Node
-	committed uint64 // the last index
+	committed uint64 // the last committed index
 
-	confirming []confirmation
+	reads []pendingRead
 }
 
-// Apply implements quorum.Machine.
+// The group finds optional interfaces by type assertion, so a changed method would go unnoticed.
+var (
+	_ raft.StateMachine = (*metaMachine)(nil)
+	_ raft.ReadIndexer  = (*metaMachine)(nil)
+)
+
+// Apply implements raft.StateMachine.
 func (sm *metaMachine) Apply(index uint64, entry []byte) error {
 	sm.committed = index
 	return sm.StateMachine.Apply(index, entry)
 }
 
-// Committed implements quorum.Machine.
+// Committed implements raft.StateMachine.
 func (sm *metaMachine) Committed(index uint64) error {
 	sm.committed = index
 	err := sm.StateMachine.Committed(index)
@@ -25,14 +35,14 @@ func (sm *metaMachine) Committed(index uint64) error {
 	return err
 }
 
-// Follow implements quorum.Machine.
+// Follow implements raft.StateMachine.
 func (sm *metaMachine) Follow(leader string) {
 	sm.StateMachine.Follow(leader)
-	sm.finishConfirming(^uint64(0), ErrNoLeader)
+	sm.finishReads(^uint64(0), ErrNoLeader)
 	sm.node.finishChanges(^uint64(0), ErrNoLeader)
 }
 
-// InstallSnapshot implements quorum.Machine.
+// InstallSnapshot implements raft.StateMachine.
 func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error) {
 	if ask, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && ask == nil {
 		sm.committed = index
@@ -40,5 +50,5 @@ func (sm *metaMachine) InstallSnapshot(index uint64, part []byte, first bool) (a
 	return ask, err
 }
 
-// End implements quorum.Machine.
+// End implements raft.StateMachine.
 func (sm *metaMachine) End(err error) { sm.node.noteEnd(sm, err) }

@@ -23,7 +23,7 @@ type Memberships map[string]meta.Membership
 // CurrentName returns the name that a server has now.
 func (ms Memberships) CurrentName(server string) string { return cmp.Or(ms[server].RenamedTo, server) }
 
-// CurrentNames returns the names that servers have now, in their order and each once.
+// CurrentNames returns the current names of servers, in the same order and without duplicates.
 func (ms Memberships) CurrentNames(servers []string) (names []string) {
 	for _, server := range servers {
 		if name := ms.CurrentName(server); !slices.Contains(names, name) {
@@ -80,7 +80,7 @@ func (node *Node) Remove(server string) error {
 	})
 }
 
-// Admit takes back the removal of a server. This server must lead the meta group.
+// Admit undoes the removal of a server. This server must lead the meta group.
 func (node *Node) Admit(server string) error {
 	return node.Change(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[node.memberships.CurrentName(server)]
@@ -98,7 +98,7 @@ func (node *Node) manageMembers() {
 		return
 	}
 	var voters, observers []string
-	if node.group.Leads() { // else nothing, which would be outdated by the time it leads
+	if node.group.Leads() { // a follower wants nothing: its choice would be outdated by the time it leads
 		present := node.describePresent()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
 		node.recordMembers(present)
@@ -112,7 +112,7 @@ func (node *Node) manageMembers() {
 func (node *Node) describePresent() Memberships {
 	present := make(Memberships)
 	for _, o := range append(node.others.present(time.Now()), &node.self) {
-		if o.List != "" && o.List != node.self.List {
+		if o.MetaGroup != "" && o.MetaGroup != node.self.MetaGroup {
 			continue
 		}
 		m := meta.Membership{Server: o.Server, Place: encodePlace(node.memberships[o.Server].Place, o.Place)}
@@ -129,7 +129,7 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 	var servers []string
 	removals := slices.ContainsFunc(slices.Collect(maps.Values(ms)), func(r meta.Membership) bool { return r.Removed })
 	for server, m := range present {
-		if m.Disk != 0 || !removals { // else it may be a removed server under a new name
+		if m.Disk != 0 || !removals { // otherwise it may be a removed server under a new name
 			servers = append(servers, server)
 		}
 	}
@@ -147,8 +147,8 @@ func (ms Memberships) chooseMembers(members []raft.Member, present Memberships) 
 	return voters, observers
 }
 
-// recordMembers proposes the records that the present servers need. It does not wait for the result:
-// what is not committed comes up again.
+// recordMembers proposes the membership records of the present servers that have changed. It does not wait for
+// the result: a record that is not committed is proposed again.
 func (node *Node) recordMembers(present Memberships) {
 	if !node.self.Usable || len(node.waiting) > 0 { // a pending change may be to the same record
 		return
@@ -197,7 +197,7 @@ func (ms Memberships) excludeRemoved(peer Peer) Peer {
 	return peer
 }
 
-// RemovedText tells the operator of a removed server what to do.
+// RemovedText returns the advice for the operator of a removed server.
 func RemovedText(server string) string {
 	text, _ := json.Marshal(server) // a string always has a JSON form
 	return fmt.Sprintf(`this server was removed from the cluster: stop it, or admit it again with a request of the system account to $JS.API.SERVER.ADMIT with {"peer":%s}`, text)

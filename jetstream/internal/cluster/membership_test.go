@@ -19,7 +19,7 @@ func (n *network) expectMembers(want ...string) (leader string) {
 	n.t.Helper()
 	n.wait(8 * time.Second)
 	want = slices.Sorted(slices.Values(want))
-	for name, node := range n.sites {
+	for name, node := range n.nodes {
 		if node == nil {
 			continue
 		}
@@ -30,8 +30,8 @@ func (n *network) expectMembers(want ...string) (leader string) {
 		leader = n.leader(name)
 	}
 	var voters []string
-	_ = n.sites[leader].Call(func() {
-		for _, m := range n.sites[leader].group.Members() {
+	_ = n.nodes[leader].Call(func() {
+		for _, m := range n.nodes[leader].group.Members() {
 			if m.Role&raft.Voter != 0 {
 				voters = append(voters, m.Server)
 			}
@@ -43,6 +43,16 @@ func (n *network) expectMembers(want ...string) (leader string) {
 	return leader
 }
 
+// startCluster starts servers that expect size servers, waits until all are members, and returns the meta
+// leader. The servers are stopped when the test ends.
+func startCluster(t *testing.T, size int, names ...string) (n *network, leader string) {
+	t.Helper()
+	n = newNetwork(t, size)
+	t.Cleanup(n.stopAll)
+	n.start(names...)
+	return n, n.expectMembers(names...)
+}
+
 func (n *network) check(err error) {
 	n.t.Helper()
 	if err != nil {
@@ -51,20 +61,17 @@ func (n *network) check(err error) {
 }
 
 // A removed server stays removed while it runs, after it restarts, after all others do, and under a leader
-// that has got the record with a snapshot. [JC-37]
+// that received the record in a snapshot. [JC-37]
 func TestRemovalSticks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 5)
-		defer n.stopAll()
 		all := []string{"N1", "N2", "N3", "N4", "N5"}
-		n.start(all...)
-		first := n.expectMembers(all...)
+		n, first := startCluster(t, 5, all...)
 		rest := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == first })
 		second, rest := rest[0], rest[1:]
-		n.check(n.sites[first].Remove(second))
-		n.check(n.sites[first].Remove(first))
+		n.check(n.nodes[first].Remove(second))
+		n.check(n.nodes[first].Remove(first))
 		leader := n.expectMembers(rest...)
-		if err := n.sites[leader].Remove(first); !errors.Is(err, ErrNotMember) {
+		if err := n.nodes[leader].Remove(first); !errors.Is(err, ErrNotMember) {
 			t.Errorf("the second removal: %v", err)
 		}
 
@@ -72,22 +79,22 @@ func TestRemovalSticks(t *testing.T) {
 		n.expectMembers(rest...)
 		n.start(first)
 		n.expectMembers(rest...)
-		n.wait(2 * syncSeconds * time.Second) // the log is cut
+		n.wait(2 * syncSeconds * time.Second) // the log is compacted
 		n.stopAll()
 		n.start(all...)
 		n.expectMembers(rest...)
 
 		n.start("N6")
 		rest = append(rest, "N6")
-		n.check(n.sites[n.expectMembers(rest...)].TransferLeadership("N6"))
+		n.check(n.nodes[n.expectMembers(rest...)].TransferLeadership("N6"))
 		if leader = n.expectMembers(rest...); leader != "N6" {
 			t.Fatalf("%s leads", leader)
 		}
 		n.check(n.add(leader, "S"))
 		n.wait(time.Second)
-		n.has(all, "S") // removed servers follow, and nobody takes a record for a stream
+		n.expectStreams(all, "S") // removed servers follow, and no membership record is mistaken for a stream
 
-		n.check(n.sites[leader].Admit(first))
+		n.check(n.nodes[leader].Admit(first))
 		rest = append(rest, first)
 		n.expectMembers(rest...)
 		n.stop(second)
@@ -100,19 +107,16 @@ func TestRemovalSticks(t *testing.T) {
 // A removal that would leave the meta group without a majority is refused.
 func TestRemovalKeepsAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 3)
-		defer n.stopAll()
-		n.start("N1", "N2", "N3")
-		n.expectMembers("N1", "N2", "N3")
+		n, _ := startCluster(t, 3, "N1", "N2", "N3")
 		n.stop("N3")
 		leader := n.expectMembers("N1", "N2", "N3")
-		if err := n.sites[leader].Remove("N2"); !errors.Is(err, ErrNoMajority) {
+		if err := n.nodes[leader].Remove("N2"); !errors.Is(err, ErrNoMajority) {
 			t.Errorf("removing one of the two that run: %v", err)
 		}
-		n.check(n.sites[leader].Remove("N3"))
-		n.check(n.sites[leader].Remove("N2"))
+		n.check(n.nodes[leader].Remove("N3"))
+		n.check(n.nodes[leader].Remove("N2"))
 		n.expectMembers("N1")
-		if err := n.sites["N1"].Remove("N1"); !errors.Is(err, ErrNoMajority) {
+		if err := n.nodes["N1"].Remove("N1"); !errors.Is(err, ErrNoMajority) {
 			t.Errorf("removing the last one: %v", err)
 		}
 		n.stop("N2")
@@ -124,10 +128,8 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 // Servers keep their votes under new names, whether they are renamed one at a time, all at once, or back.
 func TestRenamedServersStayMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 3)
-		defer n.stopAll()
-		n.start("A1", "A2", "A3")
-		n.check(n.add(n.expectMembers("A1", "A2", "A3"), "S"))
+		n, leader := startCluster(t, 3, "A1", "A2", "A3")
+		n.check(n.add(leader, "S"))
 
 		n.kill("A1")
 		n.rename("A1", "B1")
@@ -139,9 +141,9 @@ func TestRenamedServersStayMembers(t *testing.T) {
 		n.rename("A2", "C2")
 		n.rename("A3", "C3")
 		n.start("A1", "C2", "C3")
-		leader := n.expectMembers("A1", "C2", "C3")
-		n.has([]string{"A1", "C2", "C3"}, "S")
-		got := n.sites[leader].State().Memberships.CurrentNames([]string{"B1", "A1", "A2", "A3"})
+		leader = n.expectMembers("A1", "C2", "C3")
+		n.expectStreams([]string{"A1", "C2", "C3"}, "S")
+		got := n.nodes[leader].State().Memberships.CurrentNames([]string{"B1", "A1", "A2", "A3"})
 		if !slices.Equal(got, []string{"A1", "C2", "C3"}) {
 			t.Errorf("the current names are %q", got)
 		}
@@ -149,8 +151,8 @@ func TestRenamedServersStayMembers(t *testing.T) {
 		n.start("D4")
 		n.start("A2") // another server takes a former name
 		leader = n.expectMembers("A1", "A2", "C2", "C3", "D4")
-		if got := n.sites[leader].State().Memberships.CurrentName("A2"); got != "A2" {
-			t.Errorf("the new A2 is taken for %s", got)
+		if got := n.nodes[leader].State().Memberships.CurrentName("A2"); got != "A2" {
+			t.Errorf("the new A2 is mistaken for %s", got)
 		}
 	})
 }
@@ -158,10 +160,8 @@ func TestRenamedServersStayMembers(t *testing.T) {
 // A removed server stays removed under a new name, also after a new server has taken its former one. [JC-37]
 func TestRemovalSticksThroughRenames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 3)
-		defer n.stopAll()
-		n.start("N1", "N2", "N3", "N4")
-		n.check(n.sites[n.expectMembers("N1", "N2", "N3", "N4")].Remove("N4"))
+		n, leader := startCluster(t, 3, "N1", "N2", "N3", "N4")
+		n.check(n.nodes[leader].Remove("N4"))
 		n.expectMembers("N1", "N2", "N3")
 		n.stop("N4")
 		n.expectMembers("N1", "N2", "N3")
@@ -174,37 +174,34 @@ func TestRemovalSticksThroughRenames(t *testing.T) {
 		n.start("X")
 		n.expectMembers("N1", "N2", "N3", "X")
 		n.start("Y")
-		n.check(n.sites[n.expectMembers("N1", "N2", "N3", "X")].Admit("Y"))
+		n.check(n.nodes[n.expectMembers("N1", "N2", "N3", "X")].Admit("Y"))
 		n.expectMembers("N1", "N2", "N3", "X", "Y")
 	})
 }
 
-// rename gives the disk of a server that is down to another name.
+// rename moves the disk of a stopped server to another name.
 func (n *network) rename(from, to string) {
 	n.disks[to], n.logs[to] = n.disks[from], n.logs[from]
 	delete(n.disks, from)
 }
 
-// A server cannot know that it has the name of a member that joined while it was away. It learns that, and
+// A server cannot know that it has the name of a member that joined while it was offline. It learns that, and
 // no record changes.
 func TestRenameToAnUnknownMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 3)
-		defer n.stopAll()
-		n.start("N1", "N2", "N3")
-		n.expectMembers("N1", "N2", "N3")
+		n, _ := startCluster(t, 3, "N1", "N2", "N3")
 		n.stop("N3")
 		n.start("N4", "N5")
 		n.expectMembers("N1", "N2", "N3", "N4", "N5")
 		n.stop("N4")
-		before := n.sites["N1"].State().Memberships
+		before := n.nodes["N1"].State().Memberships
 		n.rename("N3", "N4")
 		n.start("N4")
 		n.wait(8 * time.Second)
-		if err := n.sites["N4"].State().Misnamed; err == nil || !strings.Contains(err.Error(), `store of server "N3"`) {
-			t.Errorf("it says %v", err)
+		if err := n.nodes["N4"].State().Misnamed; err == nil || !strings.Contains(err.Error(), `store of server "N3"`) {
+			t.Errorf("Misnamed = %v", err)
 		}
-		if after := n.sites["N1"].State().Memberships; !maps.Equal(before, after) {
+		if after := n.nodes["N1"].State().Memberships; !maps.Equal(before, after) {
 			t.Errorf("the records were %v, and are %v", before, after)
 		}
 	})
@@ -213,13 +210,10 @@ func TestRenameToAnUnknownMember(t *testing.T) {
 // A server that has never heard an absent member can assign a replica to it.
 func TestPlaceOfAMemberNeverHeard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 3)
-		defer n.stopAll()
-		n.start("N1", "N2", "N3")
-		n.expectMembers("N1", "N2", "N3")
+		n, _ := startCluster(t, 3, "N1", "N2", "N3")
 		n.stopAll()
 		n.start("N1", "N2")
-		st := n.sites[n.expectMembers("N1", "N2", "N3")].State()
+		st := n.nodes[n.expectMembers("N1", "N2", "N3")].State()
 		servers, err := new(Placer).Choose(st, meta.Key{Account: "A", Stream: "S"}, &api.StreamConfig{Replicas: 3}, "C")
 		if err != nil || len(servers) != 3 || servers[0] == "N3" {
 			t.Errorf("the stream is placed on %q: %v", servers, err)

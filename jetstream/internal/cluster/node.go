@@ -21,19 +21,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Options are what a site needs. All but Cipher and its keys are required.
+// Options configure a Node. Fields are required unless their comment says otherwise.
 type Options struct {
 	// Server is the name of this server, System the name of the system account.
 	Server, System string
-	// Size is how many servers with streams the system should have. If it is 0, Count is asked instead,
-	// repeatedly until there is a list, since its answer may improve.
+	// Size is how many JetStream servers the system should have. If it is 0, Count is called instead,
+	// repeatedly until there is a meta group, since its result may improve.
 	Size  int
 	Count func() int
-	// Store gives the site's folder and the keys; the site sets the other fields.
+	// Store gives the node's directory and the keys; the node sets the other fields.
 	Store file.Options
-	// Unsynced is set if streams with copies may acknowledge what is not synced yet.
+	// Unsynced is set if replicated streams may acknowledge what is not synced yet.
 	Unsynced bool
-	// Place returns what others need for placing streams here.
+	// Place returns what other servers need to know to place streams here.
 	Place func() Place
 	// Send sends a message to another server's Receive, and Tell to the NotePeer of all others,
 	// without waiting. Send borrows the message for the call.
@@ -42,87 +42,87 @@ type Options struct {
 	// Committed is called for each stream that was added, changed or deleted. It runs on the groups'
 	// goroutine and must not block.
 	Committed func(k meta.Key, rec *meta.Record)
-	// Left is called on the same goroutine when this server leaves its list: what Agreed has reported
+	// Left is called on the same goroutine when this server leaves its meta group: what Committed has reported
 	// no longer holds. It may be nil.
 	Left func()
-	// Led is called on the same goroutine when this server begins to lead the list. It may be nil.
+	// Led is called on the same goroutine when this server becomes the meta leader. It may be nil.
 	Led func(*State)
-	// Join returns a new machine for a group, other than the list's, that has added this server, or nil
-	// if the group must not be here. Join may be nil if there are no such groups.
+	// Join returns a new state machine for a stream's group that has added this server, or nil if the group
+	// must not be here. Join may be nil if there are no such groups.
 	Join func(group string) raft.StateMachine
-	// SetBack is called when this server's disk turns out to be an old copy: the site has to be closed
-	// and reopened, as a new member. SetBack must not wait for that.
+	// SetBack is called when this server's disk turns out to be an outdated copy, such as a restored backup:
+	// the node must be closed and reopened, as a new member. SetBack must not wait for that.
 	SetBack func()
 	Log     core.Logger
 }
 
-// Node is this server's part in a system whose servers keep one list of streams. Its methods
-// may be called by any goroutine.
+// Node is this server as a member of a JetStream cluster: it runs the meta group and the Raft groups of
+// streams. Any goroutine may call its methods.
 type Node struct {
 	opt             Options
 	journal         *journal.Journal
 	driver          *driver
-	startedWithMeta bool // with a list that is in use; immutable after Open
+	startedWithMeta bool // with a meta group that is in use; immutable after Open
 	state           atomic.Pointer[State]
 
 	// Owned by the groups' goroutine.
-	self    Peer
-	others  peers
-	meta    *metaMachine // nil without a list
-	group   *raft.Group
-	ticks   int
-	quiet   int             // seconds without a leader of the list
-	synced  int             // seconds since the list was put on disk
-	differs map[string]bool // servers that expect another size
-	waiting []change
-	stale   bool // state must be rebuilt
-	closing bool // the store of a list that this server has left is still open
+	self          Peer
+	others        peers
+	meta          *metaMachine // nil without a meta group
+	group         *raft.Group
+	ticks         int
+	leaderlessFor int             // seconds without a meta leader
+	sinceSync     int             // seconds since the meta store was synced
+	otherSize     map[string]bool // servers that expect another size
+	waiting       []change
+	stale         bool // state must be rebuilt
+	closing       bool // the store of a meta group that this server has left is still open
 
 	memberships Memberships // as committed
 }
 
-// State is a snapshot of what a server knows of the list.
+// State is an immutable view of what a server knows of the meta group.
 type State struct {
-	// Leader is the server that changes the list, "" if none is known.
+	// Leader is the meta leader, "" if none is known.
 	Leader string
 	// Leads is set if this server is the leader.
 	Leads bool
-	// Usable is set when a majority of all servers has the list.
+	// Usable is set once a majority of all servers has joined the meta group.
 	Usable bool
-	// CaughtUp is set once this server has had all that is agreed on of the list.
+	// CaughtUp is set once this server has applied all committed entries of the meta group.
 	CaughtUp bool
-	// Members are the servers that keep the list, sorted. Present are the servers with streams that are
+	// Members are the members of the meta group, sorted. Present are the other JetStream servers that are
 	// present, sorted, followed by this one.
 	Members []string
 	Present []Peer
 	// Memberships has the servers that are or were members. Removed is set if this server was removed.
 	Memberships Memberships
 	Removed     bool
-	// Misnamed is set if this server has the name of a member that joined while it was away.
+	// Misnamed is set if this server has the name of a member that joined while it was offline.
 	Misnamed error
 }
 
-// change is a change of the list that a caller waits for.
+// change is a change to the meta group's state that a caller waits for.
 type change struct {
 	do     func(sm *meta.StateMachine) error
-	index  uint64 // 0 while it was not proposed
+	index  uint64 // 0 until it is proposed
 	result chan error
 }
 
-// ErrNoLeader means that nobody can change the list now, or that this server cannot.
+// ErrNoLeader means that the meta group has no leader, or that this server is not the leader.
 var ErrNoLeader = errors.New("this server does not lead the list of streams")
 
-// syncSeconds is how often the list is synced to disk, so that its log can be cut.
+// syncSeconds is how often the meta store is synced, so that the Raft log can be compacted.
 const syncSeconds = 30
 
-// changeTimeout is how many seconds a list may be without a leader before the server considers
+// leaderlessTimeout is how many seconds a meta group may be without a leader before the server considers
 // abandoning it.
-const changeTimeout = 10
+const leaderlessTimeout = 10
 
-// Open opens this server's part of the site, or makes one that has no list yet.
+// Open opens the node from its directory, or creates one that has no meta group yet.
 func Open(opt Options) (*Node, error) {
 	node := &Node{
-		opt: opt, others: make(peers), differs: make(map[string]bool),
+		opt: opt, others: make(peers), otherSize: make(map[string]bool),
 		self: Peer{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Level: level},
 	}
 	node.countServers()
@@ -144,13 +144,13 @@ func Open(opt Options) (*Node, error) {
 	alone := node.meta == nil && node.self.Size == 1
 	node.driver.start()
 	if alone { // there is nobody to wait for
-		return node, node.driver.call(node.attendAll)
+		return node, node.driver.call(node.checkMeta)
 	}
 	return node, nil
 }
 
-// restartMeta reopens a list that this server has kept. A damaged list is set aside, together with
-// the journal: the other servers have both, and add this server again.
+// restartMeta reopens the meta group from disk. A damaged meta store is quarantined, together with the
+// journal: the other servers have both, and add this server again.
 func (node *Node) restartMeta(name string) error {
 	sm, err := node.openMeta(name)
 	if errors.Is(err, store.ErrLost) {
@@ -168,7 +168,7 @@ func (node *Node) restartMeta(name string) error {
 	if err != nil {
 		return err
 	}
-	node.meta, node.self.List, node.self.Usable = sm, name, node.wasUsable(name)
+	node.meta, node.self.MetaGroup, node.self.Usable = sm, name, node.wasUsable(name)
 	node.startedWithMeta = node.self.Usable
 	return nil
 }
@@ -186,45 +186,45 @@ func (node *Node) countServers() {
 	}
 }
 
-// usableName is the file that has the name of the list which is in use.
+// usableName is the file that holds the name of the meta group in use.
 const usableName = "usable"
 
-// wasUsable reports whether a list has been in use. If so it still is, however few servers are present.
-func (node *Node) wasUsable(list string) bool {
+// wasUsable reports whether a meta group has been in use. If so it still is, however few servers are present.
+func (node *Node) wasUsable(group string) bool {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, usableName)
-	return err == nil && string(m.Data) == list
+	return err == nil && string(m.Data) == group
 }
 
-// HasMeta reports whether the site in a folder has had a list that was in use.
+// HasMeta reports whether the node in a directory has had a meta group that was in use.
 func HasMeta(fs vfs.FS, dir string) bool {
 	_, err := metafile.Read(fs, dir, usableName)
 	return err == nil
 }
 
-// StartedWithMeta reports whether the site was opened with a list that is in use. If not, it is not
+// StartedWithMeta reports whether the node was opened with a meta group that is in use. If not, it is not
 // known yet which streams there are.
 func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
 
-// noteUsable remembers that the list is in use.
+// noteUsable records on disk that the meta group is in use.
 func (node *Node) noteUsable() {
-	name, o := node.self.List, node.opt.Store
-	node.driver.workers.Go("note list", func() {
+	name, o := node.self.MetaGroup, node.opt.Store
+	node.driver.workers.Go("mark meta group usable", func() {
 		if err := metafile.Write(o.FS, o.Dir, usableName, []byte(name)); err != nil {
 			node.opt.Log.Warnf("JetStream cluster: %v", err)
 		}
 	})
 }
 
-// setBackName is the file in the journal's folder which says that the journal is an old copy.
+// setBackName is the file in the journal's directory that marks the journal as an outdated copy.
 const setBackName = "set-back"
 
-// markSetBack marks the journal to be set aside when it is next opened.
+// markSetBack marks the journal to be quarantined when it is next opened.
 func (node *Node) markSetBack() error {
 	o := node.opt.Store
 	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), setBackName, []byte(raft.ErrSetBack.Error()))
 }
 
-// noteSetBack marks the journal as an old copy, and asks for the site to be reopened without it.
+// noteSetBack marks the journal as an old copy, and asks for the node to be reopened without it.
 func (node *Node) noteSetBack() {
 	if err := node.markSetBack(); err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
@@ -233,20 +233,20 @@ func (node *Node) noteSetBack() {
 	node.opt.SetBack()
 }
 
-// openJournal opens the groups' journal. One that is damaged, or an old copy, is set aside: this
-// server comes back as another member.
+// openJournal opens the groups' journal. One that is damaged, or an old copy, is quarantined: this server
+// comes back as another member.
 func (node *Node) openJournal() error {
 	o := node.opt.Store
 	o.Dir = path.Join(node.opt.Store.Dir, "journal")
-	for aside := false; ; aside = true {
+	for quarantined := false; ; quarantined = true {
 		var j *journal.Journal
 		_, err := metafile.Read(o.FS, o.Dir, setBackName)
 		if err == nil {
 			err = raft.ErrSetBack
-		} else if !vfs.Short(err) { // then it is not known whether the mark is there
+		} else if !vfs.Short(err) { // after a resource shortage it is unknown whether the mark exists
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
-		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrSetBack)) && !aside {
+		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrSetBack)) && !quarantined {
 			node.opt.Log.Errorf("JetStream cluster: %v", err)
 			to, aerr := journal.Quarantine(o.FS, o.Dir)
 			if aerr != nil {
@@ -284,13 +284,13 @@ func (node *Node) openMeta(group string) (*metaMachine, error) {
 	return &metaMachine{StateMachine: sm, node: node, committed: sm.Applied()}, nil
 }
 
-// Close ends this server's part. If it leads the list, another server takes that over first.
+// Close stops the node. If it is the meta leader, it transfers leadership first.
 func (node *Node) Close() error {
 	_ = node.driver.call(func() {
 		node.self.Leaving = true
 		node.announceSelf()
 		if node.group != nil && node.group.Leads() {
-			_ = node.group.TransferLeadership("") // if there is anybody
+			_ = node.group.TransferLeadership("") // fails if there is no other member
 		}
 	})
 	deadline := time.After(time.Second)
@@ -358,18 +358,18 @@ func (node *Node) Call(f func()) error { return node.driver.call(f) }
 // Enqueue runs f on the groups' goroutine, without waiting for it.
 func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
-// Notify wakes a machine with its own goroutine at the end of the groups' turn. Only the groups'
+// Notify wakes a state machine with its own goroutine at the end of the groups' turn. Only the groups'
 // goroutine may call it.
 func (node *Node) Notify(l raft.Listener) { node.driver.notify(l) }
 
 // Host returns the groups of this server. Only the groups' goroutine may use them.
 func (node *Node) Host() *raft.Host { return node.driver.host }
 
-// State returns what is known of the list now.
+// State returns the current view of the meta group.
 func (node *Node) State() *State { return node.state.Load() }
 
-// Change calls f to change the list, which this server must lead, and returns when the change is
-// agreed on. f must change nothing if it returns an error, and must not block.
+// Change calls f to change the meta group's state, and returns when the change is committed. This server must
+// be the meta leader. f must change nothing if it returns an error, and must not block.
 func (node *Node) Change(f func(sm *meta.StateMachine) error) error {
 	c := change{do: f, result: make(chan error, 1)}
 	if err := node.driver.call(func() { node.waiting = append(node.waiting, c); node.proposeWaiting() }); err != nil {
@@ -383,7 +383,7 @@ func (node *Node) Change(f func(sm *meta.StateMachine) error) error {
 	}
 }
 
-// TransferLeadership transfers the leadership of the list to another server.
+// TransferLeadership transfers the leadership of the meta group to another server.
 func (node *Node) TransferLeadership(server string) error {
 	err := ErrNoLeader
 	ended := node.driver.call(func() {
@@ -406,7 +406,7 @@ func (node *Node) proposeWaiting() {
 			err = node.proposeOne(c)
 		}
 		if errors.Is(err, raft.ErrTooManyUncommitted) {
-			return // until others are agreed on
+			return // until others are committed
 		}
 		if err != nil || c.index == 0 {
 			c.result <- err
@@ -448,7 +448,7 @@ func (node *Node) finishChanges(index uint64, err error) {
 	}
 }
 
-// joinGroup returns the machine for a group that has added this server, nil to refuse.
+// joinGroup returns the state machine for a group that has added this server, nil to refuse.
 func (node *Node) joinGroup(group string) raft.StateMachine {
 	if !isMetaGroup(group) && node.opt.Join != nil {
 		return node.opt.Join(group)
@@ -461,11 +461,11 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
 		return nil
 	}
-	node.meta, node.self.List, node.self.Founder, node.quiet = sm, group, "", 0
+	node.meta, node.self.MetaGroup, node.self.BootstrapServer, node.leaderlessFor = sm, group, "", 0
 	return sm
 }
 
-// announceSelf sends this server's Member to the others.
+// announceSelf sends this server's Peer to the others.
 func (node *Node) announceSelf() {
 	node.self.Place, node.self.Leaderless = node.opt.Place(), node.group == nil || node.group.Leader() == ""
 	text, err := json.Marshal(&node.self)
@@ -479,7 +479,7 @@ func (node *Node) announceSelf() {
 // publishState rebuilds the State that other goroutines read, if something has changed.
 func (node *Node) publishState() {
 	if node.meta != nil && node.group == nil {
-		node.group, node.stale = node.driver.host.Group(node.self.List), true
+		node.group, node.stale = node.driver.host.Group(node.self.MetaGroup), true
 	}
 	old := node.State()
 	caughtUp := node.group != nil && (old.CaughtUp || node.group.Current())
@@ -493,8 +493,8 @@ func (node *Node) publishState() {
 	}
 	if node.group != nil {
 		list, others := node.listMembers(), node.listAdmitted()
-		// Add all present servers first: a list with two of three could not survive losing one.
-		if !node.self.Usable && (isUsable(node.self.Size, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > fastTicks || isWhole(list, others)) {
+		// Add all present servers first: a meta group with two of three could not survive losing one.
+		if !node.self.Usable && (isUsable(node.self.Size, list) || isUsedByOthers(&node.self, list, others)) && (node.ticks > fastTicks || allAreVoters(list, others)) {
 			node.self.Usable = true
 			node.noteUsable()
 		}

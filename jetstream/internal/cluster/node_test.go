@@ -19,35 +19,35 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// network joins sites. Servers in different parts do not hear each other.
+// network connects nodes. Servers in different partitions do not hear each other.
 type network struct {
-	t     *testing.T
-	size  int
-	sites map[string]*Node
-	disks map[string]*vfs.Mem
-	logs  map[string]*testutil.Log
-	lists map[string]map[meta.Key]string // what each server has heard to be agreed on
+	t         *testing.T
+	size      int
+	nodes     map[string]*Node
+	disks     map[string]*vfs.Mem
+	logs      map[string]*testutil.Log
+	committed map[string]map[meta.Key]string // the committed stream IDs that each server has seen
 
-	frames  atomic.Int64 // that were sent
+	frames  atomic.Int64 // frames sent
 	setBack chan string  // servers that have found out that their disk is an old copy
 
-	mu    sync.Mutex // guards the fields below
-	wired map[string]*Node
-	part  map[string]int
+	mu        sync.Mutex // guards the fields below
+	wired     map[string]*Node
+	partition map[string]int
 }
 
-// move puts servers into a part.
+// move moves servers into a partition.
 func (n *network) move(part int, names ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, name := range names {
-		n.part[name] = part
+		n.partition[name] = part
 	}
 }
 
-// wire connects a server, or nobody in its place.
+// wire connects a server, or disconnects it if node is nil.
 func (n *network) wire(name string, node *Node) {
-	n.sites[name] = node
+	n.nodes[name] = node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.wired[name] = node
@@ -58,7 +58,7 @@ func (n *network) reach(from string, f func(to string, node *Node)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for to, node := range n.wired {
-		if to != from && node != nil && n.wired[from] != nil && n.part[from] == n.part[to] {
+		if to != from && node != nil && n.wired[from] != nil && n.partition[from] == n.partition[to] {
 			f(to, node)
 		}
 	}
@@ -66,13 +66,13 @@ func (n *network) reach(from string, f func(to string, node *Node)) {
 
 func newNetwork(t *testing.T, size int) *network {
 	return &network{
-		t: t, size: size, sites: map[string]*Node{}, disks: map[string]*vfs.Mem{}, logs: map[string]*testutil.Log{},
-		lists: map[string]map[meta.Key]string{}, wired: map[string]*Node{}, part: map[string]int{},
+		t: t, size: size, nodes: map[string]*Node{}, disks: map[string]*vfs.Mem{}, logs: map[string]*testutil.Log{},
+		committed: map[string]map[meta.Key]string{}, wired: map[string]*Node{}, partition: map[string]int{},
 		setBack: make(chan string, size),
 	}
 }
 
-// start starts a server, on the disk that it has if it was there before.
+// start starts servers, each on its earlier disk if it has one.
 func (n *network) start(names ...string) {
 	n.t.Helper()
 	for _, name := range names {
@@ -80,7 +80,7 @@ func (n *network) start(names ...string) {
 			n.disks[name], n.logs[name] = vfs.NewMem(), new(testutil.Log)
 		}
 		heard := make(map[meta.Key]string)
-		n.lists[name] = heard
+		n.committed[name] = heard
 		node, err := Open(Options{
 			Server: name, Size: n.size, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
 			Place: func() Place { return Place{Cluster: "C"} },
@@ -112,11 +112,11 @@ func (n *network) start(names ...string) {
 	}
 }
 
-// stop ends a server in good order.
+// stop shuts servers down cleanly.
 func (n *network) stop(names ...string) {
 	n.t.Helper()
 	for _, name := range names {
-		node := n.sites[name]
+		node := n.nodes[name]
 		if err := node.Close(); err != nil {
 			n.t.Errorf("close %s: %v", name, err)
 		}
@@ -126,19 +126,19 @@ func (n *network) stop(names ...string) {
 
 // kill ends a server as kill -9 does: what it was about to write is lost.
 func (n *network) kill(name string) {
-	node := n.sites[name]
-	n.wire(name, nil) // nothing gets to it or away from it
+	node := n.nodes[name]
+	n.wire(name, nil) // it neither receives nor sends any more
 	n.disks[name] = n.disks[name].Kill()
 	if err := node.Close(); err != nil {
 		n.t.Errorf("close %s: %v", name, err)
 	}
 }
 
-// listed returns the streams that a server has in its list.
-func (n *network) listed(name string) (streams []string) {
+// assigned returns the streams in a server's meta store.
+func (n *network) assigned(name string) (streams []string) {
 	n.t.Helper()
-	err := n.sites[name].driver.call(func() {
-		n.sites[name].meta.Each(func(k meta.Key, _ *meta.Record) { streams = append(streams, k.Stream) })
+	err := n.nodes[name].driver.call(func() {
+		n.nodes[name].meta.Each(func(k meta.Key, _ *meta.Record) { streams = append(streams, k.Stream) })
 	})
 	if err != nil {
 		n.t.Error(err)
@@ -148,7 +148,7 @@ func (n *network) listed(name string) (streams []string) {
 }
 
 func (n *network) stopAll() {
-	for name, node := range n.sites {
+	for name, node := range n.nodes {
 		if node != nil {
 			n.stop(name)
 		}
@@ -161,33 +161,33 @@ func (n *network) wait(d time.Duration) {
 	synctest.Wait()
 }
 
-// leader returns the server that leads the list; all those that are given have to agree.
+// leader returns the meta leader, on which all the named servers must agree.
 func (n *network) leader(names ...string) string {
 	n.t.Helper()
 	leader := ""
 	for _, name := range names {
-		st := n.sites[name].State()
+		st := n.nodes[name].State()
 		if !st.Usable || st.Leader == "" || leader != "" && st.Leader != leader || st.Leads != (st.Leader == name) {
-			n.t.Fatalf("%s knows of the list: %+v; log: %q", name, st, n.logs[name].Lines())
+			n.t.Fatalf("%s knows of the meta group: %+v; log: %q", name, st, n.logs[name].Lines())
 		}
 		leader = st.Leader
 	}
 	return leader
 }
 
-// add adds a stream to the list.
+// add assigns a stream, with server as the meta leader.
 func (n *network) add(server, stream string) error {
-	return n.sites[server].Change(func(sm *meta.StateMachine) error {
+	return n.nodes[server].Change(func(sm *meta.StateMachine) error {
 		return sm.Put(meta.Key{Account: "A", Stream: stream}, &meta.Record{ID: "id of " + stream})
 	})
 }
 
-// has checks what each server has heard of the list.
-func (n *network) has(names []string, streams ...string) {
+// expectStreams checks which streams each server has seen committed.
+func (n *network) expectStreams(names []string, streams ...string) {
 	n.t.Helper()
 	for _, name := range names {
 		var got []string
-		for k := range n.lists[name] {
+		for k := range n.committed[name] {
 			got = append(got, k.Stream)
 		}
 		slices.Sort(got)
@@ -197,19 +197,19 @@ func (n *network) has(names []string, streams ...string) {
 	}
 }
 
-// Three servers begin one after the other. Two are enough for a list, the third gets it, and
-// it outlives a change of leader and a restart of all.
-func TestListOfThreeServers(t *testing.T) {
+// Three servers start one after the other. Two are enough for a meta group, the third joins it, and it
+// survives a change of leader and a restart of all.
+func TestMetaGroupOfThreeServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
 		defer n.stopAll()
 		n.start("N1")
 		n.wait(time.Minute)
-		if st := n.sites["N1"].State(); st.Usable || st.Leader != "" {
-			t.Fatalf("one of three servers has a list: %+v", st)
+		if st := n.nodes["N1"].State(); st.Usable || st.Leader != "" {
+			t.Fatalf("one of three servers has a meta group: %+v", st)
 		}
 		if err := n.add("N1", "EARLY"); !errors.Is(err, ErrNoLeader) {
-			t.Fatalf("it takes streams: %v", err)
+			t.Fatalf("it accepts streams: %v", err)
 		}
 		n.start("N2")
 		n.wait(5 * time.Second)
@@ -221,10 +221,10 @@ func TestListOfThreeServers(t *testing.T) {
 		n.wait(5 * time.Second)
 		all := []string{"N1", "N2", "N3"}
 		leader = n.leader(all...)
-		n.has(all, "ONE")
+		n.expectStreams(all, "ONE")
 		others := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == leader })
 		if err := n.add(others[0], "TWO"); !errors.Is(err, ErrNoLeader) {
-			t.Errorf("a server that does not lead changes the list: %v", err)
+			t.Errorf("a server that does not lead changes the assignments: %v", err)
 		}
 		n.stop(leader)
 		n.wait(100 * time.Millisecond)
@@ -241,26 +241,26 @@ func TestListOfThreeServers(t *testing.T) {
 		n.stopAll()
 		for _, name := range all {
 			n.start(name)
-			if got := n.listed(name); !slices.Equal(got, []string{"ONE", "THREE", "TWO"}) {
+			if got := n.assigned(name); !slices.Equal(got, []string{"ONE", "THREE", "TWO"}) {
 				t.Errorf("%s has %q after all", name, got)
 			}
 		}
 	})
 }
 
-// returnsWith starts a server of three, and checks that it gets the list of streams from the others.
-func (n *network) returnsWith(name string, streams ...string) {
+// expectRejoin starts one of three servers, and checks that it gets the assignments from the others.
+func (n *network) expectRejoin(name string, streams ...string) {
 	n.t.Helper()
 	n.start(name)
 	n.wait(10 * time.Second)
 	n.leader("N1", "N2", "N3")
-	if got := n.listed(name); !slices.Equal(got, streams) {
+	if got := n.assigned(name); !slices.Equal(got, streams) {
 		n.t.Errorf("%s has %q", name, got)
 	}
 }
 
-// A server whose disk is an old copy finds out, and comes back as another member with the list that
-// the others have. [JC-97]
+// A server whose disk is an outdated copy detects that, and rejoins as a new member with the assignments of
+// the others. [JC-97]
 func TestOldCopyOfADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
@@ -292,12 +292,12 @@ func TestOldCopyOfADisk(t *testing.T) {
 			t.Fatal("nobody has noticed")
 		}
 		n.stop("N3")
-		n.returnsWith("N3", "ONE", "TWO")
+		n.expectRejoin("N3", "ONE", "TWO")
 	})
 }
 
-// A server whose list of streams is damaged starts all the same, and gets it from the others. [JC-97]
-func TestDamagedList(t *testing.T) {
+// A server whose meta store is damaged still starts, and restores it from the others. [JC-97]
+func TestDamagedMetaStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
 		defer n.stopAll()
@@ -321,14 +321,14 @@ func TestDamagedList(t *testing.T) {
 			}
 		}
 		if damaged == 0 {
-			t.Fatalf("the list is in none of %q", n.disks["N3"].Files())
+			t.Fatalf("the meta store is in none of %q", n.disks["N3"].Files())
 		}
-		n.returnsWith("N3", "ONE", "TWO")
+		n.expectRejoin("N3", "ONE", "TWO")
 	})
 }
 
-// Servers that start in two halves have no list before a majority meets, and one afterwards.
-// What the smaller half has begun is given up.
+// Servers that start in two partitions have a meta group only where a majority is, and a single one after the
+// partition ends.
 func TestHalvesThatMeet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 5)
@@ -340,24 +340,24 @@ func TestHalvesThatMeet(t *testing.T) {
 		if err := n.add(n.leader("N1", "N2", "N3"), "ONE"); err != nil {
 			t.Fatal(err)
 		}
-		if st := n.sites["N4"].State(); st.Usable {
-			t.Errorf("two of five have a list: %+v", st)
+		if st := n.nodes["N4"].State(); st.Usable {
+			t.Errorf("two of five have a meta group: %+v", st)
 		}
 		n.move(0, "N4", "N5")
 		n.wait(10 * time.Second)
 		n.leader(all...)
-		n.has(all, "ONE")
+		n.expectStreams(all, "ONE")
 	})
 }
 
-// A founder that is lost before the others belong to its list keeps nobody from having one,
-// and gets theirs when it returns.
-func TestLostFounder(t *testing.T) {
+// A bootstrap server that is lost before the others have joined does not keep them from forming a meta group,
+// and joins theirs when it returns.
+func TestLostBootstrapServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
 		defer n.stopAll()
 		n.start("N1", "N2")
-		for n.sites["N1"].State().Members == nil {
+		for n.nodes["N1"].State().Members == nil {
 			n.wait(raft.TickInterval)
 		}
 		n.move(1, "N1")
@@ -369,11 +369,11 @@ func TestLostFounder(t *testing.T) {
 		n.move(0, "N1")
 		n.wait(30 * time.Second)
 		n.leader("N1", "N2", "N3")
-		n.has([]string{"N1", "N2", "N3"}, "ONE")
+		n.expectStreams([]string{"N1", "N2", "N3"}, "ONE")
 	})
 }
 
-// Servers that expect different numbers of others say so.
+// Servers with different cluster sizes log an error.
 func TestDifferentSizes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 2)
@@ -383,21 +383,21 @@ func TestDifferentSizes(t *testing.T) {
 		n.start("N2")
 		n.wait(5 * time.Second)
 		want := `JetStream cluster: server "N2" has cluster_size 3, this one 2: they form no cluster before that is the same`
-		if got := fmt.Sprint(n.logs["N1"].Lines()); n.sites["N1"].State().Usable || !slices.Contains(n.logs["N1"].Lines(), "ERR "+want) {
+		if got := fmt.Sprint(n.logs["N1"].Lines()); n.nodes["N1"].State().Usable || !slices.Contains(n.logs["N1"].Lines(), "ERR "+want) {
 			t.Errorf("N1 says %s", got)
 		}
 	})
 }
 
-// A founder is killed before others belong to its list, and they begin one before they hear of it again. All
-// have one list soon.
-func TestTwoFounders(t *testing.T) {
+// A bootstrap server is killed before the others have joined, and they bootstrap another meta group before
+// they hear from it again. Soon all are in the same one.
+func TestTwoBootstrapServers(t *testing.T) {
 	for late := range 30 {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t, 3)
 			defer n.stopAll()
 			n.start("N1", "N2")
-			for n.sites["N1"].State().Members == nil {
+			for n.nodes["N1"].State().Members == nil {
 				n.wait(raft.TickInterval / 2)
 			}
 			n.kill("N1")
@@ -411,12 +411,12 @@ func TestTwoFounders(t *testing.T) {
 	}
 }
 
-// However much waits for the groups, what this server has to tell them is not lost: somebody may wait for it.
+// However long the event queue is, this server's own events are not dropped: a caller may be waiting for them.
 func TestOwnEventsAreNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 1)
 		n.start("N1")
-		node, heard := n.sites["N1"], 0
+		node, heard := n.nodes["N1"], 0
 		busy := func() {
 			for range maxEvents + 10 {
 				node.Enqueue(func() { heard++ })

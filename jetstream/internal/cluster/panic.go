@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// exitOnPanic, when deferred, turns a panic into one that the caller cannot recover from. All groups
-// of a server share their lock and their journal: with those half changed no replica here can be
-// trusted, and only a restart reads them from disk again.
+// exitOnPanic, when deferred, turns a panic into one that the caller cannot recover from. All groups of a
+// server share a lock and a journal: if those are left half changed, no replica here can be trusted, and only
+// a restart reads them from disk again.
 func exitOnPanic() {
 	if value := recover(); value != nil {
 		text := fmt.Sprintf("%v\n\n%s", value, debug.Stack())

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// Placer chooses the servers for new streams. It remembers streams that are being created and are
-// not in the list yet. Any goroutine may use it.
+// Placer chooses the servers for new streams. It remembers streams that are being created and are not assigned
+// yet. Any goroutine may use it.
 type Placer struct {
 	mu     sync.Mutex // guards the fields below
 	placed map[meta.Key]placement
@@ -73,14 +73,15 @@ func (p *Placer) Choose(st *State, k meta.Key, c *api.StreamConfig, near string)
 	return chosen, nil
 }
 
-// Forget drops the servers chosen for a stream that was deleted: the next of its name is placed anew.
+// Forget drops the servers chosen for a stream that was deleted, so that the next stream of that name is
+// placed afresh.
 func (p *Placer) Forget(k meta.Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.placed, k)
 }
 
-// Candidates returns the servers that may have copies.
+// Candidates returns the present servers as candidates for placement.
 func (p *Placer) Candidates(st *State) []meta.Server {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,7 +101,7 @@ func (p *Placer) candidatesLocked(st *State) (list []meta.Server) {
 	return list
 }
 
-// listAbsentLocked returns the members of the list that are away.
+// listAbsentLocked returns the members of the meta group that are offline.
 func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	p.rememberLocked(st)
 	for server, place := range p.known {
@@ -133,10 +134,10 @@ func (p *Placer) countLedLocked(st *State, server string) (n int) {
 	return n
 }
 
-// IsPresent reports whether a server is there.
+// IsPresent reports whether a server is present.
 func (s *State) IsPresent(server string) bool { return s.findPresent(server) != nil }
 
-// isOnline reports whether a server is there and not about to leave. [JC-12]
+// isOnline reports whether a server is present and not about to leave. [JC-12]
 func (s *State) isOnline(server string) bool {
 	peer := s.findPresent(server)
 	return peer != nil && !peer.Place.Draining
@@ -157,12 +158,12 @@ func (s *State) allCurrent() bool {
 	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Level < level })
 }
 
-// CanCompare reports whether all present servers support comparing copies.
+// CanCompare reports whether all present servers support comparing replicas.
 func (s *State) CanCompare() bool {
 	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.Compares })
 }
 
-// CheckPreferred returns an error if the preferred server cannot take over as leader from this one.
+// CheckPreferred returns an error if leadership cannot be transferred from this server to the preferred one.
 // "" means no preference. [JC-41]
 func (s *State) CheckPreferred(own, server string) *api.Error {
 	switch {
@@ -176,8 +177,8 @@ func (s *State) CheckPreferred(own, server string) *api.Error {
 	return nil
 }
 
-// RespondsFor reports whether this server answers for a stream without a leader. The first present
-// server with a copy does, or the leader of the list if there is none.
+// RespondsFor reports whether this server answers for a stream without a leader. The first present server with
+// a replica does, or the meta leader if there is none.
 func (s *State) RespondsFor(own string, members []string) bool {
 	for _, peer := range s.Present { // sorted, except that this server is last
 		if peer.Server < own && slices.Contains(members, peer.Server) {
@@ -187,7 +188,7 @@ func (s *State) RespondsFor(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
-// StepDown hands the leadership of the list to a server that the request allows.
+// StepDown transfers the leadership of the meta group to a server that the request allows.
 func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	st, own, preferred := node.State(), node.opt.Server, q.Placement.Preferred
 	if err := st.CheckPreferred(own, preferred); err != nil {
@@ -206,11 +207,11 @@ func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 
 // Successor returns the server that should lead a stream next: the one with the least lag among
 // those that the request allows, "" if there is none.
-func (s *State) Successor(copies []raft.Progress, q *api.StepDownRequest) (best string) {
-	wish, lag := &q.Placement, uint64(0)
-	for _, c := range copies {
+func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (best string) {
+	placement, lag := &q.Placement, uint64(0)
+	for _, c := range replicas {
 		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })
-		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.Learns() || wish.Preferred != "" && wish.Preferred != c.Server || !meta.Suits(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &wish.Placement) {
+		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.Learns() || placement.Preferred != "" && placement.Preferred != c.Server || !meta.Suits(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &placement.Placement) {
 			continue
 		}
 		if best == "" || c.Lag < lag {
@@ -233,9 +234,9 @@ func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, leaves func(server 
 	return chosen, nil
 }
 
-// PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks
-// keeps its leader's copy. Otherwise servers that are away are chosen if there are too few others, as
-// for a new stream. [JC-33] [JC-38]
+// PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks keeps its
+// leader's replica. Otherwise servers that are offline are chosen if there are too few others, as for a new
+// stream. [JC-33] [JC-38]
 func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: a.Members}
 	servers := p.Candidates(st)
@@ -255,8 +256,8 @@ func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamCon
 	if err != nil {
 		return nil, err
 	}
-	if away := len(slices.DeleteFunc(slices.Clone(chosen), st.IsPresent)); 2*away >= len(chosen) {
-		return nil, refused // with the members that are away, there would be no majority
+	if offline := len(slices.DeleteFunc(slices.Clone(chosen), st.IsPresent)); 2*offline >= len(chosen) {
+		return nil, refused // the offline servers would leave the stream without a majority
 	}
 	return chosen, nil
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// A create that is sent twice goes to the same server, but only while that server is there, the
-// request needs the same, and the stream was not deleted. [JC-30]
+// A create that is sent twice goes to the same server, but only while that server is present, the request
+// needs the same, and the stream was not deleted. [JC-30]
 func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
 	a := Peer{Server: "A", Place: Place{Cluster: "EAST", Tags: []string{"ssd"}}}
 	b := Peer{Server: "B", Place: Place{Cluster: "WEST", Tags: []string{"hdd"}}}
@@ -43,7 +43,7 @@ func TestChosenServersAreKeptWhileTheySuit(t *testing.T) {
 	}
 }
 
-// A stream may shrink on servers that have no room for a new copy, and keeps its leader's. [JC-33]
+// A stream may shrink on servers that have no space for a new replica, and keeps its leader's. [JC-33]
 func TestStreamShrinksOnFullServers(t *testing.T) {
 	var p Placer
 	st := &State{Members: []string{"A", "B", "C"}}

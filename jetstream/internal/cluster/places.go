@@ -9,7 +9,7 @@ import (
 )
 
 // placesName is the file with the last Place of each member of the meta group. Without it, a server that
-// restarts while another one is away could not assign replicas to that one.
+// restarts while another one is offline could not assign replicas to that one.
 const placesName = "places"
 
 // Recall reads the places that Remember has saved. Call it before any other method. The file is only
@@ -25,8 +25,8 @@ func (p *Placer) Recall(node *Node) {
 	p.known, p.saved = known, maps.Clone(known)
 }
 
-// Remember records where the servers are, so that it is still known when they are away, and saves
-// that when it changes. One goroutine calls it.
+// Remember records the places of the servers, so that they are still known when the servers are offline, and
+// saves them when they change. One goroutine calls it.
 func (p *Placer) Remember(node *Node) {
 	p.mu.Lock()
 	p.rememberLocked(node.State())
@@ -39,13 +39,13 @@ func (p *Placer) Remember(node *Node) {
 	if err == nil {
 		err = metafile.WriteHint(node.opt.Store.FS, node.opt.Store.Dir, placesName, text)
 	}
-	if err == nil { // else with the next call
+	if err == nil { // otherwise the next call retries
 		p.saved = known
 	}
 }
 
-// encodePlace returns a place for a server's record in the meta group. recorded is what that has now, and
-// stays unless the configuration has changed.
+// encodePlace returns the place for a server's membership record. recorded is the record's current value,
+// which is kept unless the configuration has changed.
 func encodePlace(recorded string, p Place) string {
 	if old, ok := decodePlace(recorded); ok && isSamePlace(old, p) {
 		return recorded
@@ -68,7 +68,7 @@ func (p *Placer) rememberLocked(st *State) {
 	if p.known == nil {
 		p.known = make(map[string]Place)
 	}
-	if st.CaughtUp { // until then Members may be those of long ago
+	if st.CaughtUp { // until then Members may be outdated
 		maps.DeleteFunc(p.known, func(server string, _ Place) bool { return !slices.Contains(st.Members, server) })
 	}
 	for _, server := range st.Members {

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// startResting starts three servers, and waits until their list rests.
-func startResting(t *testing.T) (n *network, all []string) {
+// startQuiesced starts three servers, and waits until their meta group is quiesced.
+func startQuiesced(t *testing.T) (n *network, all []string) {
 	n, all = newNetwork(t, 3), []string{"A", "B", "C"}
 	n.start(all...)
 	n.wait(20 * time.Second)
 	return n, all
 }
 
-// Servers whose groups all rest send a third of the heartbeats, and keep their leader. A change
-// brings back the full pace at once.
-func TestRestingServersSendLess(t *testing.T) {
+// Servers whose groups are all quiesced send a third of the heartbeats, and keep their leader. A change
+// restores the full rate at once.
+func TestQuiescedServersSendLess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, all := startResting(t)
+		n, all := startQuiesced(t)
 		defer n.stopAll()
 		leader := n.leader(all...)
 		countFrames := func(d time.Duration) int64 {
@@ -29,7 +29,7 @@ func TestRestingServersSendLess(t *testing.T) {
 		}
 		const links = 6
 		if got := countFrames(time.Minute); got != links*200 {
-			t.Errorf("%d frames in a minute of rest, want %d", got, links*200)
+			t.Errorf("%d frames in a quiesced minute, want %d", got, links*200)
 		}
 		if now := n.leader(all...); now != leader {
 			t.Errorf("%s leads instead of %s", now, leader)
@@ -43,12 +43,12 @@ func TestRestingServersSendLess(t *testing.T) {
 	})
 }
 
-// A resting leader outlives a short silence, and is replaced after a long one, at whichever moment
-// between two heartbeats that begins.
-func TestRestingLeaderFallsSilent(t *testing.T) {
+// A quiesced leader survives a short silence and is replaced after a long one, wherever between two heartbeats
+// the silence begins.
+func TestQuiescedLeaderFallsSilent(t *testing.T) {
 	for offset := time.Duration(0); offset < 300*time.Millisecond; offset += 50 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
-			n, all := startResting(t)
+			n, all := startQuiesced(t)
 			defer n.stopAll()
 			n.wait(offset)
 			leader := n.leader(all...)

@@ -11,18 +11,18 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
-// Whatever happens to servers while and after they begin a list, it is one list in the end,
-// and has all that was ever confirmed: they start late, are killed, stopped and cut off.
-func TestRandomBeginnings(t *testing.T) {
+// Servers start late, and are killed, stopped and partitioned during and after bootstrap. In the end there is
+// one meta group, and it has every acknowledged change.
+func TestRandomBootstraps(t *testing.T) {
 	from, to := testutil.Seeds(30)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { runBeginning(t, rand.New(rand.NewPCG(seed, 0))) })
+			synctest.Test(t, func(t *testing.T) { runBootstrap(t, rand.New(rand.NewPCG(seed, 0))) })
 		})
 	}
 }
 
-func runBeginning(t *testing.T, rng *rand.Rand) {
+func runBootstrap(t *testing.T, rng *rand.Rand) {
 	size := 1 + rng.IntN(5)
 	n := newNetwork(t, size)
 	defer n.stopAll()
@@ -32,7 +32,7 @@ func runBeginning(t *testing.T, rng *rand.Rand) {
 	}
 	for step := range 40 {
 		name := all[rng.IntN(size)]
-		switch up := n.sites[name] != nil; rng.IntN(8) {
+		switch up := n.nodes[name] != nil; rng.IntN(8) {
 		case 0, 1:
 			if !up {
 				n.start(name)
@@ -51,7 +51,7 @@ func runBeginning(t *testing.T, rng *rand.Rand) {
 			n.move(0, all...)
 		default:
 			stream := fmt.Sprint("S", step)
-			if up && n.sites[name].State().Leads && n.add(name, stream) == nil {
+			if up && n.nodes[name].State().Leads && n.add(name, stream) == nil {
 				confirmed = append(confirmed, stream)
 			}
 		}
@@ -59,7 +59,7 @@ func runBeginning(t *testing.T, rng *rand.Rand) {
 	}
 	n.move(0, all...)
 	for _, name := range all {
-		if n.sites[name] == nil {
+		if n.nodes[name] == nil {
 			n.start(name)
 		}
 	}
@@ -70,7 +70,7 @@ func runBeginning(t *testing.T, rng *rand.Rand) {
 	}
 	n.wait(time.Second)
 	for _, name := range all {
-		got := n.listed(name)
+		got := n.assigned(name)
 		for _, s := range append(slices.Clone(confirmed), "LAST") {
 			if !slices.Contains(got, s) {
 				t.Errorf("%s has %q and lacks %s, which was confirmed", name, got, s)

@@ -5,56 +5,56 @@ import (
 	"time"
 )
 
-// confirmTimeout bounds ReadIndex. A leader without a majority steps down sooner.
-const confirmTimeout = 3 * time.Second
+// readIndexTimeout bounds ReadIndex. A leader without a majority steps down sooner.
+const readIndexTimeout = 3 * time.Second
 
-// confirmation is a call of ReadIndex that waits.
-type confirmation struct {
-	question uint64
-	result   chan error
+// pendingRead is a call of ReadIndex that waits for a majority.
+type pendingRead struct {
+	id     uint64
+	result chan error
 }
 
-// ReadIndex returns nil if this server leads the meta group, and a majority still agrees: it has
-// then applied everything that was committed before the call.
+// ReadIndex returns nil if a majority confirms that this server leads the meta group: it has then applied
+// everything that was committed before the call.
 func (node *Node) ReadIndex() error {
 	result := make(chan error, 1)
-	if err := node.driver.call(func() { node.askMajority(result) }); err != nil {
+	if err := node.driver.call(func() { node.requestReadIndex(result) }); err != nil {
 		return err
 	}
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(confirmTimeout):
+	case <-time.After(readIndexTimeout):
 		return ErrNoLeader
 	case <-node.driver.stop:
 		return errStopped
 	}
 }
 
-func (node *Node) askMajority(result chan error) {
+func (node *Node) requestReadIndex(result chan error) {
 	if node.group == nil || !node.self.Usable {
 		result <- ErrNoLeader
 		return
 	}
-	switch question, err := node.group.ReadIndex(); {
+	switch id, err := node.group.ReadIndex(); {
 	case err != nil:
 		result <- ErrNoLeader
-	case question == 0: // an earlier version cannot be asked
+	case id == 0: // an earlier version does not support read index requests
 		result <- nil
 	default:
-		node.meta.confirming = append(node.meta.confirming, confirmation{question, result})
+		node.meta.reads = append(node.meta.reads, pendingRead{id, result})
 	}
 }
 
-// ReadIndexConfirmed implements quorum.Confirmer.
-func (sm *metaMachine) ReadIndexConfirmed(question uint64) { sm.finishConfirming(question, nil) }
+// ReadIndexConfirmed implements raft.ReadIndexer.
+func (sm *metaMachine) ReadIndexConfirmed(id uint64) { sm.finishReads(id, nil) }
 
-// finishConfirming ends the calls of ReadIndex up to a question.
-func (sm *metaMachine) finishConfirming(question uint64, err error) {
-	sm.confirming = slices.DeleteFunc(sm.confirming, func(c confirmation) bool {
-		if c.question <= question {
+// finishReads sends err to the pending reads up to a request ID.
+func (sm *metaMachine) finishReads(id uint64, err error) {
+	sm.reads = slices.DeleteFunc(sm.reads, func(c pendingRead) bool {
+		if c.id <= id {
 			c.result <- err
 		}
-		return c.question <= question
+		return c.id <= id
 	})
 }

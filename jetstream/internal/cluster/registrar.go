@@ -1,5 +1,3 @@
-// Package registrar changes the list of streams (jetstream/internal/meta) for any server of a system: it asks the
-// server that leads the list, which checks that no two streams have a name or a subject in common.
 package cluster
 
 import (
@@ -16,16 +14,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// ElectionTimeout is how long a call waits for a leader. [JC-23]
+// ElectionTimeout is how long a request waits for a leader. [JC-23]
 const ElectionTimeout = 2 * time.Second
 
-// Calls that servers send to the leader of the list.
+// Methods of the requests that servers send to the meta leader.
 const (
 	AssignMethod   = "list"   // assignRequest
 	UnassignMethod = "strike" // unassignRequest
 )
 
-// Registrar is one server's access to the list. Any goroutine may call its methods.
+// Registrar assigns and unassigns streams from any server. It sends each change to the meta leader, which
+// checks that no two streams share a name or a subject. Any goroutine may call its methods.
 type Registrar struct {
 	// Immutable after construction; all are required.
 	Server  string // the name of this server
@@ -35,37 +34,38 @@ type Registrar struct {
 	Placer  *Placer
 	Dedupe  *rpc.Dedupe
 	Log     core.Logger
-	// Blocks reports whether a stream of a former cluster is about to take the name of a new one.
+	// Blocks reports whether a stream migrated from a nats-server cluster is about to take the name of a new
+	// one.
 	Blocks func(k meta.Key, id string) bool
-	// Admit returns an error if an account's limits leave no room for a new stream.
+	// Admit returns an error if an account's limits leave no space for a new stream.
 	Admit func(account string, c *api.StreamConfig) *api.Error
 
-	changes sync.Mutex // held while the leader checks and lists a stream
+	changes sync.Mutex // held while the leader checks and assigns a stream
 
 	// Owned by the caller of Maintain.
 	reassignedFor Memberships
 	reassignedAt  time.Time
 }
 
-// assignRequest asks the leader to list a stream that a server has.
+// assignRequest asks the meta leader to assign a stream that a server has.
 type assignRequest struct {
 	Account string      `json:"account"`
 	Stream  string      `json:"stream"`
 	Entry   meta.Record `json:"entry"`
-	// Offered is set if the server has found the stream on its disk: the list may have it elsewhere.
+	// Offered is set if the server has found the stream on its disk: it may already be assigned elsewhere.
 	Offered bool `json:"offered,omitempty"`
 }
 
-// unassignRequest is a stream that a server is about to delete.
+// unassignRequest names a stream that a server is about to delete.
 type unassignRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
-	// Reply is that of the API call which the server is answering, "" for none.
+	// Reply is the reply subject of the API request that the server is handling, "" for none.
 	Reply string `json:"reply,omitempty"`
 }
 
-// Leader returns the server that leads the list, and whether there is one.
+// Leader returns the meta leader, and whether there is one.
 func (r *Registrar) Leader() (string, bool) {
 	st := r.Node.State()
 	if st.Leads {
@@ -74,7 +74,7 @@ func (r *Registrar) Leader() (string, bool) {
 	return st.Leader, st.Leader != "" && st.Usable
 }
 
-// Assign puts an entry with a configuration into the list.
+// Assign stores a stream's record, with the configuration c, in the meta group.
 func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConfig, offered bool) *api.Error {
 	text, err := json.Marshal(c)
 	if err != nil {
@@ -82,40 +82,40 @@ func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConf
 	}
 	entry.Config = text
 	q := &assignRequest{account, c.Name, *entry, offered}
-	return r.askLeader(AssignMethod, q, func() *api.Error { return r.assignStream(q) })
+	return r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(q) })
 }
 
-// Unassign marks a stream as deleted in the list, and returns when this server knows that too. reply is
-// that of the API call which asks for it, "" for none.
+// Unassign marks a stream as deleted in the meta group, and returns when this server has applied that too.
+// reply is the reply subject of the API request that deletes it, "" for none.
 func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
 	q := &unassignRequest{account, name, id, reply}
-	err := r.askLeader(UnassignMethod, q, func() *api.Error { return r.removeAssigned(q) })
+	err := r.callLeader(UnassignMethod, q, func() *api.Error { return r.unassignStream(q) })
 	if err == nil {
 		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
 	}
 	return err
 }
 
-// askLeader sends a call to the leader of the list, or calls here if this server leads.
-func (r *Registrar) askLeader(what string, q any, here func() *api.Error) *api.Error {
+// callLeader sends a request to the meta leader, or calls here if this server is the leader.
+func (r *Registrar) callLeader(method string, q any, here func() *api.Error) *api.Error {
 	for deadline := time.Now().Add(ElectionTimeout); ; <-time.After(raft.TickInterval / 10) {
 		err := api.ErrClusterNotAvail
 		if leader, known := r.Leader(); known && leader == r.Server {
 			err = here()
 		} else if known {
-			err = r.askServer(leader, what, q)
+			err = r.callServer(leader, method, q)
 		}
-		// During a change of leader neither server changes the list, so retry. That is safe: a repeated
-		// call has the same result.
+		// During a change of leader neither server accepts changes, so retry. That is safe: the requests are
+		// idempotent.
 		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode || time.Now().After(deadline) {
 			return err
 		}
 	}
 }
 
-// askServer asks the server that leads the list, for as long as it does.
-func (r *Registrar) askServer(leader, what string, q any) *api.Error {
-	err := r.RPC.Call(leader, what, q, nil, func() bool {
+// callServer sends a request to the meta leader, and waits for the response as long as that server leads.
+func (r *Registrar) callServer(leader, method string, q any) *api.Error {
+	err := r.RPC.Call(leader, method, q, nil, func() bool {
 		now, known := r.Leader()
 		return known && now != leader
 	})
@@ -128,7 +128,7 @@ func (r *Registrar) askServer(leader, what string, q any) *api.Error {
 	return nil
 }
 
-// assignStream puts a stream into the list, which this server leads.
+// assignStream handles an assignRequest on the meta leader.
 func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	config := new(api.StreamConfig)
 	if err := json.Unmarshal(q.Entry.Config, config); err != nil {
@@ -149,7 +149,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
 		return api.ErrClusterNotAvail
 	} else if old := r.Streams.Get(q.Account, q.Stream); old != nil && !q.Offered && !q.Entry.Created.After(old.Created) {
-		return api.ErrClusterNotAvail // its server's clock is behind, and it has not heard of the deleted one yet [JC-83]
+		return api.ErrClusterNotAvail // its server's clock is behind, and it has not seen the deletion yet [JC-83]
 	} else if !q.Offered { // a stream that is on a disk already is never refused for a limit
 		if err := r.Admit(q.Account, config); err != nil {
 			return err
@@ -162,7 +162,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
 }
 
-// assignFound lists a stream that a server has on disk, in place of older ones that conflict with it.
+// assignFound assigns a stream that a server has on disk, in place of older ones that conflict with it.
 func (r *Registrar) assignFound(q *assignRequest, older []*meta.Assignment) *api.Error {
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	if r.Streams.Live(k.Account, k.Stream) == nil && r.Blocks(k, q.Entry.ID) {
@@ -185,14 +185,14 @@ func (r *Registrar) assignFound(q *assignRequest, older []*meta.Assignment) *api
 	}))
 }
 
-// removeAssigned takes a stream out of the list, which this server leads.
-func (r *Registrar) removeAssigned(q *unassignRequest) *api.Error {
+// unassignStream handles an unassignRequest on the meta leader.
+func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	r.changes.Lock()
 	defer r.changes.Unlock()
 	if a := r.Streams.Live(q.Account, q.Stream); a == nil || a.ID != q.ID {
 		return nil
 	}
-	r.Dedupe.Admit(q.Reply, q.Stream, false) // this server may see the call only now, and would answer "not found"
+	r.Dedupe.Admit(q.Reply, q.Stream, false) // the API request may reach this server only now, and would get "not found"
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
 }
@@ -207,7 +207,7 @@ func (r *Registrar) changeError(err error) *api.Error {
 	return api.ErrClusterNotAvail
 }
 
-// Serve handles a AssignMethod or UnassignMethod from another server.
+// Serve handles an AssignMethod or UnassignMethod request from another server.
 func (r *Registrar) Serve(c *rpc.Request) *api.Error {
 	if c.What == AssignMethod {
 		q := new(assignRequest)
@@ -220,5 +220,5 @@ func (r *Registrar) Serve(c *rpc.Request) *api.Error {
 	if err := c.Read(q); err != nil {
 		return err
 	}
-	return r.removeAssigned(q)
+	return r.unassignStream(q)
 }

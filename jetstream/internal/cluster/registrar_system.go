@@ -125,8 +125,8 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 	return &entry
 }
 
-// DeleteAll deletes the streams of an account from the list, and returns how many there were. The
-// servers that have them remove their files when they hear of it. [JC-63]
+// DeleteAll unassigns the streams of an account, and returns how many there were. The servers that have them
+// remove their files when they apply the change. [JC-63]
 func (r *Registrar) DeleteAll(account string) (deleted int, err *api.Error) {
 	for k, a := range r.Streams.All() {
 		if k.Account != account {

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// A server is its disk, and assignments name servers. So a known disk under a new name is a rename, which
-// the assignments follow. Under the name of another member it is refused: the assignments of the two could
-// not be told apart any more. [JC-37]
+// A server is identified by its disk, but assignments refer to servers by name. So a known disk under a new
+// name is a rename, and the assignments are updated. A rename to the name of another member is refused: the
+// assignments of the two could no longer be told apart. [JC-37]
 
 // findDisk returns the record of the name that a disk has now, the zero value if there is none.
 func (ms Memberships) findDisk(disk uint64) meta.Membership {
@@ -47,8 +47,8 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 
 func (ms Memberships) hasDisk(disk uint64) bool { return ms.findDisk(disk).Server != "" }
 
-// checkName returns an error if a disk is a member under another name, and server is that of another
-// member. If assigned is set streams are assigned to server, so a former member counts too.
+// checkName returns an error if the disk is a member under another name, and server is the name of a different
+// member. assigned means that streams are assigned to that name; then a former member counts too.
 func (ms Memberships) checkName(server string, disk uint64, assigned bool) error {
 	own, other := ms.findDisk(disk), ms[server]
 	if own.Server == "" || other.Server == "" || other.Disk == disk || !assigned && (other.Removed || other.RenamedTo != "") {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// Others returns the other servers with streams that are there.
+// Others returns the other JetStream servers that are present.
 func (s *State) Others(own string) (list []string) {
 	for _, peer := range s.Present {
 		if peer.Server != own {
@@ -19,8 +19,7 @@ func (s *State) Others(own string) (list []string) {
 	return list
 }
 
-// MetaGroup describes the group that keeps the list of streams, as a server of a cluster sees it.
-// [JC-100]
+// MetaGroup describes the meta group as a server of the given cluster sees it. [JC-100]
 func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	g := &api.MetaGroup{Name: cluster, Leader: s.Leader, Size: max(len(s.Members), 1)}
 	if n := len(s.Present); !s.Usable && n > 0 { // the last one is this server
@@ -44,8 +43,8 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 	return g
 }
 
-// Replicas describes the other copies of a stream as this server knows them, whether or not it
-// leads. If all is set, its own copy is included.
+// Replicas describes the other replicas of a stream as this server knows them, whether or not it leads. If all
+// is set, its own replica is included.
 func (s *State) Replicas(own string, others []raft.Progress, leader string, all bool) (list []*api.Replica) {
 	if all {
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
@@ -60,9 +59,9 @@ func (s *State) Replicas(own string, others []raft.Progress, leader string, all 
 	return list
 }
 
-// AddLost adds to a stream's replicas the servers that should have a copy, are away, and do not
-// belong to its group, as after a rescue. Operators have to see them to replace them: the nats
-// command refuses to remove a peer from a stream without replicas.
+// AddLost adds to a stream's replicas the assigned servers that are offline and not members of its group, as
+// after a rescue. Operators must see them to replace them: the nats command refuses to remove a peer from a
+// stream without replicas.
 func (s *State) AddLost(replicas []*api.Replica, a *meta.Assignment) []*api.Replica {
 	if a == nil {
 		return replicas
@@ -89,15 +88,15 @@ func (s *State) Obstacle(server string, k meta.Key) string {
 	return ""
 }
 
-// Desired returns where the copies of a stream should be, and what the change is waiting for. [JC-14]
+// Desired returns where the replicas of a stream should be, and what the change is waiting for. [JC-14]
 func (p *Placer) Desired(st *State, a *meta.Assignment, typ, text string) *api.Desired {
 	d := a.Desired(PeerID, typ, text)
 	d.Name = p.ClusterOf(st, a.Members)
 	return d
 }
 
-// DescribeOffline returns what a listing shows of a stream whose servers are all away, nil if one is there.
-// [JC-49]
+// DescribeOffline returns the stream list entry for a stream whose servers are all offline, nil if one is
+// present. [JC-49]
 func (p *Placer) DescribeOffline(st *State, a *meta.Assignment) *api.StreamInfo {
 	if a == nil || slices.ContainsFunc(a.Members, st.IsPresent) {
 		return nil

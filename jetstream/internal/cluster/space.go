@@ -11,7 +11,7 @@ func (s *State) IsDiskFull(server string) bool {
 	return peer != nil && peer.Place.DiskFull
 }
 
-// HasFullDisk reports whether any server has announced that.
+// HasFullDisk reports whether any server has announced that its disk is full.
 func (s *State) HasFullDisk() bool {
 	for i := range s.Present {
 		if s.Present[i].Place.DiskFull {
@@ -33,7 +33,7 @@ func (s *State) LacksSpace(servers []string) bool {
 	return able < majority(len(servers)) && slices.ContainsFunc(servers, s.IsDiskFull)
 }
 
-// Announce tells the other servers of this one's Place now, rather than within a second.
+// Announce sends this server's Place to the other servers now, rather than within a second.
 func (node *Node) Announce() {
 	node.driver.events.Push(func() {
 		node.announceSelf()

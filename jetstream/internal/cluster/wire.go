@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// A message between two servers carries a frame of their groups, and acknowledges what has come
-// from the receiver. Numbers are little endian.
+// A message between two servers carries a frame of their groups, and acknowledges what the sender has received
+// from the other side. Numbers are little endian.
 //
 //	version 1 | length 1, name of the sender | run 8 | sent 8 | their run 8 | taken 8 | frame
 //
@@ -19,7 +19,7 @@ const (
 	messageVersion = 1
 	messageHead    = 2 + 4*8
 
-	// windowBytes is how much may be under way to a server.
+	// windowBytes is how many bytes may be in flight to a server.
 	windowBytes = 4 << 20
 	// smallBytes is the size up to which a frame is sent even if the window is full.
 	smallBytes = 8 << 10
@@ -30,9 +30,9 @@ var errMessage = errors.New("malformed Raft message from another server")
 // wire counts what passes between this server and another one.
 type wire struct {
 	sent  uint64 // bytes
-	acked uint64 // of sent
-	run   uint64 // of the other server
-	taken uint64 // bytes of that run
+	acked uint64 // bytes of sent that were acknowledged
+	run   uint64 // the other server's run ID
+	taken uint64 // bytes received or lost in that run
 }
 
 // wrapFrame appends to b the message that carries a frame to the other server. It returns nil if the
@@ -51,7 +51,7 @@ func (w *wire) wrapFrame(b []byte, server string, run uint64, frame []byte) []by
 	return append(b, frame...)
 }
 
-// header is what a message says beside its frame.
+// header is the part of a message before its frame.
 type header struct {
 	server                     string
 	run, sent, theirRun, taken uint64

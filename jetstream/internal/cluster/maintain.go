@@ -10,21 +10,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// How a server finds the list of streams that it belongs to, and looks after it.
+// This file finds or bootstraps the meta group of this server, and maintains it.
 
-// fastTicks is how long after its start a server looks for others more often.
+// fastTicks is for how many ticks after its start a server looks for the others more often.
 const fastTicks = 600
 
-// tick is called each tenth of a second.
+// tick is called ten times a second.
 func (node *Node) tick() {
 	node.ticks++
 	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < fastTicks && !node.self.Usable {
-		node.attendAll()
+		node.checkMeta()
 	}
 }
 
-// attendAll is called each second, and more often at the beginning.
-func (node *Node) attendAll() {
+// checkMeta finds or maintains the meta group, and announces this server. It is called each second, and more
+// often during startup.
+func (node *Node) checkMeta() {
 	if !node.self.Usable {
 		node.countServers()
 	}
@@ -32,21 +33,21 @@ func (node *Node) attendAll() {
 	if node.meta == nil {
 		node.findMeta(others)
 	} else {
-		node.attendMeta(others)
+		node.maintainMeta(others)
 	}
 	node.announceSelf()
 	node.stale = true
 }
 
-// findMeta finds a list, or begins one.
+// findMeta chooses the bootstrap server, and bootstraps the meta group if a majority has chosen this one.
 func (node *Node) findMeta(others []*Peer) {
 	for _, o := range others {
-		if o.Size != node.self.Size && !o.Counted && !node.self.Counted && !node.differs[o.Server] {
-			node.differs[o.Server] = true
+		if o.Size != node.self.Size && !o.Counted && !node.self.Counted && !node.otherSize[o.Server] {
+			node.otherSize[o.Server] = true
 			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.Size, node.self.Size)
 		}
 	}
-	node.self.Founder = chooseBootstrapServer(&node.self, others)
+	node.self.BootstrapServer = chooseBootstrapServer(&node.self, others)
 	if !mayBootstrap(&node.self, others) {
 		return
 	}
@@ -59,28 +60,29 @@ func (node *Node) findMeta(others []*Peer) {
 		node.opt.Log.Errorf("JetStream cluster: bootstrap the meta group: %v", err)
 		return
 	}
-	node.meta, node.self.List, node.quiet = sm, name, 0
-	node.attendMeta(others)
+	node.meta, node.self.MetaGroup, node.leaderlessFor = sm, name, 0
+	node.maintainMeta(others)
 }
 
-// attendMeta maintains the list. Its leader adds all servers with streams as members.
-func (node *Node) attendMeta(others []*Peer) {
+// maintainMeta syncs the meta group, and leaves it if it is abandoned or superseded. The meta leader also adds
+// all JetStream servers as members.
+func (node *Node) maintainMeta(others []*Peer) {
 	if node.ticks%10 == 0 {
-		node.quiet++
-		node.synced++
+		node.leaderlessFor++
+		node.sinceSync++
 	}
 	if node.group != nil && (node.group.Leads() || node.group.Leader() != "") {
-		node.quiet = 0
+		node.leaderlessFor = 0
 	}
-	var belong []raft.Member
+	var members []raft.Member
 	if node.group != nil {
-		belong = node.listMembers()
+		members = node.listMembers()
 	}
-	if node.quiet == changeTimeout {
-		node.warnOfSilence(others, belong)
+	if node.leaderlessFor == leaderlessTimeout {
+		node.warnLeaderless(others, members)
 	}
-	node.self.Members = countVoters(belong)
-	if isAbandoned(&node.self, others, belong, node.quiet < changeTimeout) {
+	node.self.Members = countVoters(members)
+	if isAbandoned(&node.self, others, members, node.leaderlessFor < leaderlessTimeout) {
 		why := errAbandoned
 		if node.self.Usable {
 			why = errReplaced
@@ -92,30 +94,30 @@ func (node *Node) attendMeta(others []*Peer) {
 		node.leaveMeta(errSmaller)
 		return
 	}
-	if node.synced >= syncSeconds && node.group != nil {
-		node.synced = 0
+	if node.sinceSync >= syncSeconds && node.group != nil {
+		node.sinceSync = 0
 		node.syncMeta()
 	}
 	if node.group != nil && node.group.Leads() && !node.self.Usable {
-		node.self.Founder = node.opt.Server // also after a restart
+		node.self.BootstrapServer = node.opt.Server // also after a restart
 	}
 	for _, o := range others {
-		if o.List == node.self.List {
+		if o.MetaGroup == node.self.MetaGroup {
 			node.driver.host.Meet(o.Server)
 		}
 	}
 	node.manageMembers()
 }
 
-// warnOfSilence logs which servers are missing while nobody can lead the list.
-func (node *Node) warnOfSilence(others []*Peer, belong []raft.Member) {
+// warnLeaderless logs which servers are missing while the meta group has no leader.
+func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	var missing []string
-	for _, m := range belong {
+	for _, m := range members {
 		if m.Server != node.opt.Server && !slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == m.Server }) {
 			missing = append(missing, m.Server)
 		}
 	}
-	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(belong), missing)
+	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
 }
 
 var (
@@ -124,14 +126,14 @@ var (
 	errSmaller   = errors.New("there is a larger meta group, which adopts its streams")
 )
 
-// leaveMeta gives the list up.
+// leaveMeta makes this server leave its meta group.
 func (node *Node) leaveMeta(why error) {
-	name := node.self.List
+	name := node.self.MetaGroup
 	node.opt.Log.Warnf("JetStream cluster: leave %s: %v", name, why)
-	node.driver.host.Forget(name) // ends the group, and the machine calls noteEnd
+	node.driver.host.Forget(name) // ends the group, and the state machine calls noteEnd
 }
 
-// noteEnd is called when the list's group has ended on this server.
+// noteEnd is called when the meta group has ended on this server.
 func (node *Node) noteEnd(sm *metaMachine, err error) {
 	if node.meta != sm {
 		return
@@ -140,8 +142,8 @@ func (node *Node) noteEnd(sm *metaMachine, err error) {
 		node.opt.Log.Errorf("JetStream cluster: this server's replica of the meta group has stopped: %v", err)
 	}
 	node.finishChanges(^uint64(0), ErrNoLeader)
-	name := node.self.List
-	node.meta, node.group, node.self.List, node.self.Usable, node.self.Members = nil, nil, "", false, 0
+	name := node.self.MetaGroup
+	node.meta, node.group, node.self.MetaGroup, node.self.Usable, node.self.Members = nil, nil, "", false, 0
 	if node.opt.Left != nil {
 		node.opt.Left()
 	}
@@ -160,18 +162,18 @@ func (node *Node) noteEnd(sm *metaMachine, err error) {
 	})
 }
 
-// syncMeta syncs the list to disk, off the groups' goroutine, so that its log can be cut.
+// syncMeta syncs the meta store, off the groups' goroutine, so that the Raft log can be compacted.
 func (node *Node) syncMeta() {
 	sm, g, at := node.meta, node.group, node.meta.committed
 	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {
-			return // it is tried again
+			return // the next sync retries
 		}
 		node.driver.events.Push(func() {
 			if node.meta == sm {
 				_ = g.Synced(at) // an error has ended the group
 			}
 		})
-		_ = sm.Maintain() // likewise
+		_ = sm.Maintain() // retried likewise
 	})
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Two servers of three lose their disks while the third is away, and begin a new list. The third returns with the
-// former one, which counts three members and can never have a leader. Whoever hears of the other first, the list that
-// works stays, with its streams.
-func TestFormerListDoesNotEndTheNewOne(t *testing.T) {
+// Two servers of three lose their disks while the third is offline, and bootstrap a new meta group. The third
+// returns with the old one, which has three members and can never elect a leader. Whichever side hears the
+// other first, the working group survives with its streams.
+func TestOldMetaGroupDoesNotEndTheNewOne(t *testing.T) {
 	for tenths := range time.Duration(10) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t, 3)
@@ -28,22 +28,22 @@ func TestFormerListDoesNotEndTheNewOne(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.move(1, "N1")
-			n.wait(450 * time.Millisecond) // so that the servers do not speak at the same moments
+			n.wait(450 * time.Millisecond) // so that the servers do not announce themselves at the same moments
 			n.start("N1")
 			n.wait(time.Second + tenths*time.Second/10)
 			n.move(0, "N1")
 			n.wait(10 * time.Second)
 			if log := n.logs["N2"].String(); strings.Contains(log, errSmaller.Error()) {
-				t.Fatalf("N2 has given up the list that works:\n%s", log)
+				t.Fatalf("N2 has left the working meta group:\n%s", log)
 			}
 			n.leader(all...)
-			n.has(all, "NEW")
+			n.expectStreams(all, "NEW")
 		})
 	}
 }
 
-// Two systems have a list each when they are linked. The larger one stays.
-func TestLargerListStays(t *testing.T) {
+// Two systems each have a meta group when they are linked. The larger one survives.
+func TestLargerMetaGroupSurvives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 3)
 		defer n.stopAll()
@@ -58,6 +58,6 @@ func TestLargerListStays(t *testing.T) {
 		n.move(0, "N4", "N5")
 		n.wait(10 * time.Second)
 		n.leader(all...)
-		n.has(all, "ONE")
+		n.expectStreams(all, "ONE")
 	})
 }
