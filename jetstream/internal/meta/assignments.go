@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Assignments is what a server knows of all streams of the system, as its servers have agreed on
-// them. Its methods may be called by any goroutine.
+// Assignments holds the committed assignments of all streams of the system, as this server has applied them.
+// Any goroutine may call its methods.
 type Assignments struct {
 	// Warn is called for an entry that cannot be read.
 	Warn func(format string, v ...any)
@@ -19,7 +19,7 @@ type Assignments struct {
 	accounts map[string]map[string]*Assignment
 }
 
-// Assignment is a stream in the directory. It is immutable: a change makes a new one.
+// Assignment is a stream's record with its decoded configuration. It is immutable: a change makes a new one.
 type Assignment struct {
 	*Record
 	StreamConfig *api.StreamConfig // nil for one that was deleted
@@ -27,12 +27,12 @@ type Assignment struct {
 	Replaces string
 }
 
-// Deletes reports whether the stream with an ID is known to be deleted: only then may its data go.
+// Deletes reports whether the stream with an ID is known to be deleted: only then may its data be removed.
 func (a *Assignment) Deletes(id string) bool {
 	return a.StreamConfig == nil && a.ID == id || a.Replaces != "" && a.Replaces == id || slices.Contains(a.Deletions, id)
 }
 
-// Note records a change that was agreed on.
+// Note records a committed change.
 func (as *Assignments) Note(k Key, rec *Record) {
 	a := &Assignment{Record: rec}
 	if rec.Deleted.IsZero() {
@@ -57,7 +57,7 @@ func (as *Assignments) Note(k Key, rec *Record) {
 	as.accounts[k.Account][k.Stream] = a
 }
 
-// Get returns a stream, even a deleted one, or nil if the directory does not know it.
+// Get returns a stream's assignment, even if the stream was deleted, or nil if there is none.
 func (as *Assignments) Get(account, stream string) *Assignment {
 	as.mu.RLock()
 	defer as.mu.RUnlock()
@@ -72,7 +72,7 @@ func (as *Assignments) Live(account, stream string) *Assignment {
 	return nil
 }
 
-// AwaitDeleted waits until the directory knows that a stream was deleted, for about a second at most.
+// AwaitDeleted waits until a stream's deletion has been applied, for about a second at most.
 func (as *Assignments) AwaitDeleted(k Key, id string) {
 	as.await(func() bool {
 		a := as.Live(k.Account, k.Stream)
@@ -80,8 +80,7 @@ func (as *Assignments) AwaitDeleted(k Key, id string) {
 	})
 }
 
-// AwaitAlone waits until the directory knows that a stream no longer has a group, for about a
-// second at most.
+// AwaitAlone waits until a stream's assignment no longer has a group, for about a second at most.
 func (as *Assignments) AwaitAlone(k Key) {
 	as.await(func() bool {
 		a := as.Live(k.Account, k.Stream)
@@ -89,7 +88,7 @@ func (as *Assignments) AwaitAlone(k Key) {
 	})
 }
 
-// AwaitChanged waits until a stream's listing is no longer old, for about a second at most.
+// AwaitChanged waits until a stream's assignment differs from old, for about a second at most.
 func (as *Assignments) AwaitChanged(k Key, old *Assignment) {
 	as.await(func() bool { return as.Get(k.Account, k.Stream) != old })
 }
@@ -103,7 +102,7 @@ func (as *Assignments) await(known func() bool) {
 	}
 }
 
-// Each calls f for the streams of an account, in no order, until it returns false.
+// Each calls f for the streams of an account, in no particular order, until it returns false.
 func (as *Assignments) Each(account string, f func(name string, a *Assignment) bool) {
 	as.mu.RLock()
 	defer as.mu.RUnlock()
@@ -129,7 +128,7 @@ func (as *Assignments) All() map[Key]*Assignment {
 	return all
 }
 
-// LacksReplica reports whether a server should have a copy of a replicated stream that is not open there.
+// LacksReplica reports whether a server should have a replica of a replicated stream that is not open there.
 func (as *Assignments) LacksReplica(server string, isOpen func(k Key) bool) bool {
 	for k, a := range as.All() {
 		if a.Group != "" && slices.Contains(a.Members, server) && !isOpen(k) {
@@ -139,15 +138,15 @@ func (as *Assignments) LacksReplica(server string, isOpen func(k Key) bool) bool
 	return false
 }
 
-// Clear forgets all streams, before the server joins another list.
+// Clear forgets all streams, before the server joins another meta group.
 func (as *Assignments) Clear() {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	as.accounts = nil
 }
 
-// Desired returns where the copies should be, and what the change is waiting for. id returns the
-// peer ID of a server.
+// Desired returns where the replicas should be, and what the change is waiting for. id returns the peer ID of
+// a server.
 func (a *Assignment) Desired(id func(server string) string, typ, text string) *api.Desired {
 	d := &api.Desired{Status: api.DesiredStatus{Type: typ, Description: text}}
 	if o := a.Origin; o != nil {

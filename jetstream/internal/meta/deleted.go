@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// A server that was away has to be sure before it removes data. These records tell it what was removed
-// on purpose.
+// A server that was offline must be certain before it removes data. These records show what was removed on
+// purpose.
 
-// maxRemembered bounds Stream.Deletions and Stream.Dissolved.
+// maxRemembered bounds Record.Deletions and Record.Dissolved.
 const maxRemembered = 16
 
 // remember returns a copy of list that ends with name, without the oldest beyond maxRemembered.
@@ -16,7 +16,7 @@ func remember(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRemembered, 0):]), name)
 }
 
-// inherit returns s with the deletions of the entry that it replaces, which may be nil.
+// inherit returns a copy of rec with the deletions of the record that it replaces, which may be nil.
 func (rec *Record) inherit(old *Record) *Record {
 	next := *rec
 	if next.Deletions = nil; old == nil {
@@ -33,17 +33,18 @@ func (rec *Record) inherit(old *Record) *Record {
 // ever acknowledged.
 func (rec *Record) NoteDissolved() { rec.Dissolved = remember(rec.Dissolved, rec.Group) }
 
-// Drops reports whether a server's replica in a group of this stream is obsolete: the group was
-// dissolved, and the stream went on from another server.
+// Drops reports whether a server's replica in a group of this stream is obsolete: the group was dissolved, and
+// the stream continued on another server.
 func (rec *Record) Drops(group, server string) bool {
 	kept := rec.BootstrapServer == server || rec.Group == "" && slices.Contains(rec.Members, server)
 	return !kept && group != rec.Group && slices.Contains(rec.Dissolved, group)
 }
 
-// purgeName is that of the tombstone which records an account's purge. Stream names have no slash.
+// purgeName is the name of the tombstone that records an account's purge. Stream names have no slash.
 const purgeName = "account/purged"
 
-// IsPurge reports whether the entry is no stream, but says that its account was purged when it was deleted.
+// IsPurge reports whether the record is the tombstone of an account's purge. Deleted is then the time of the
+// purge.
 func (rec *Record) IsPurge() bool { return rec.ID == purgeName }
 
 // NotePurged records that an account was purged. Only the leader may call it.

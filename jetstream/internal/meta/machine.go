@@ -6,10 +6,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Applied returns the index of the last entry that is in the list.
+// Applied returns the index of the last entry in the store.
 func (sm *StateMachine) Applied() uint64 { return sm.store.State().Applied }
 
-// Apply applies an entry of another leader.
+// Apply applies a committed entry that another server proposed.
 func (sm *StateMachine) Apply(index uint64, entry []byte) error {
 	if sm.failed != nil {
 		return sm.failed
@@ -32,7 +32,7 @@ func (sm *StateMachine) applyWith(do func(seen func(*store.Record)) error) (list
 		list = append(list, c)
 	})
 	if err = errors.Join(err, bad); err == nil && sm.store.State().Messages != uint64(len(sm.streams)) {
-		err = sm.loadAll() // some were forgotten
+		err = sm.loadAll() // old tombstones were removed
 	}
 	return list, err
 }
@@ -43,7 +43,7 @@ func (sm *StateMachine) reportChanges(list []change) {
 	}
 }
 
-// Committed is called when the leader's own work is agreed on up to an index.
+// Committed is called when the leader's own proposals are committed up to an index.
 func (sm *StateMachine) Committed(index uint64) error {
 	if sm.failed != nil {
 		return sm.failed
@@ -58,15 +58,15 @@ func (sm *StateMachine) Committed(index uint64) error {
 	return nil
 }
 
-// Lead is called when this server leads the list from now on.
+// Lead is called when this server becomes the meta leader.
 func (sm *StateMachine) Lead(uint64) {
 	sm.leads = true
-	// It removes nothing: all copies have one message for each stream.
+	// Setting the limit removes nothing: every replica already has one message for each stream.
 	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 
-// Follow is called when this server does not lead, and rolls back what was not agreed on. If that
-// fails, so does the next entry, which ends the group on this server.
+// Follow is called when this server does not lead, and rolls back what was not committed. If that fails, so
+// does the next entry, which ends the group on this server.
 func (sm *StateMachine) Follow(string) {
 	if !sm.leads {
 		return
@@ -75,12 +75,12 @@ func (sm *StateMachine) Follow(string) {
 	sm.failed = errors.Join(sm.failed, sm.store.SetLimits(store.Limits{}), sm.store.Rollback(), sm.loadAll())
 }
 
-// Snapshot returns a part of the list for a copy that lacks what the group's log has forgotten.
+// Snapshot returns a part of the state, for a replica that needs entries which the log has compacted.
 func (sm *StateMachine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	return sm.sender.Snapshot(sm.store, index, ask)
 }
 
-// InstallSnapshot takes a part that State has returned on another copy.
+// InstallSnapshot installs a part that Snapshot has returned on another replica.
 func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error) {
 	list, err := sm.applyWith(func(seen func(*store.Record)) error {
 		ask, err = sm.receiver.InstallSnapshot(sm.store, index, part, first, seen)
@@ -90,8 +90,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	return ask, err
 }
 
-// Sync syncs the list to disk and returns the index that it covers, up to which the group's log may
-// be cut.
+// Sync syncs the store and returns the index that it covers, up to which the group's log may be compacted.
 func (sm *StateMachine) Sync() (applied uint64, err error) {
 	applied = sm.Applied()
 	return applied, sm.store.Sync()
@@ -103,5 +102,5 @@ func (sm *StateMachine) Maintain() error {
 	return err
 }
 
-// Close closes the list.
+// Close closes the store.
 func (sm *StateMachine) Close() error { return sm.store.Close() }

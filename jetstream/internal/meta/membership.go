@@ -8,14 +8,15 @@ import (
 // Membership is the meta group's record of a server name. [JC-37]
 type Membership struct {
 	Server string `json:"server"`
-	// Disk identifies the journal that the server had last. It tells a replacement from the server
+	// Disk identifies the journal that the server had last. It distinguishes a replacement from the server
 	// that was removed, and a renamed server from a new one.
 	Disk uint64 `json:"disk"`
 	// Removed is set if an operator has removed the server with that disk.
 	Removed bool `json:"removed,omitempty"`
 	// RenamedTo is the name under which the disk is in use now, "" if it has not changed.
 	RenamedTo string `json:"renamed_to,omitempty"`
-	// Place is the server's cluster, tags and limits as JSON, for assigning replicas to it while it is away.
+	// Place is the server's cluster, tags and limits as JSON, for assigning replicas to it while it is
+	// offline.
 	Place string `json:"place,omitempty"`
 }
 

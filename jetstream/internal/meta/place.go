@@ -8,42 +8,42 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Server is a server that can have copies of streams, as the others know it.
+// Server is a candidate for placement, as the other servers know it.
 type Server struct {
 	Name    string
 	Cluster string
 	Tags    []string // of the configuration; letter case does not matter
-	// UniqueTag is the prefix of a tag that no two copies of a stream may share, "" for none.
+	// UniqueTag is the prefix of a tag that no two replicas of a stream may share, "" for none.
 	UniqueTag string
 	// Memory and File are how many bytes streams may still reserve there.
 	Memory, File int64
-	// Streams is how many copies it has.
+	// Streams is how many replicas it has.
 	Streams int
-	// Gone is set while it cannot be reached. It gets a copy only if there are too few others.
+	// Gone is set while it cannot be reached. It gets a replica only if there are too few others.
 	Gone bool
-	// Full is set if it has more streams with several copies than max_ha_assets allows.
+	// Full is set if it has more replicated streams than max_ha_assets allows.
 	Full bool
 	// DiskFull is set while it refuses messages. It gets a replica only if there are too few others.
 	DiskFull bool
 }
 
-// NoNewReplicas is the tag of servers that keep their copies but get no new ones. [JC-31]
+// NoNewReplicas is the tag of servers that keep their replicas but get no new ones. [JC-31]
 const NoNewReplicas = "!jetstream"
 
-// Request is a stream that needs a place.
+// Request describes a stream to be placed.
 type Request struct {
 	Config *api.StreamConfig
-	// Cluster is that of the client that asks.
+	// Cluster is the cluster of the requesting client.
 	Cluster string
-	// Has are servers that have a copy already: they keep it where they can.
+	// Has lists the servers that already have a replica: they keep it if possible.
 	Has []string
-	// Keeps is the one of them that keeps it before the others, "" for any.
+	// Keeps is the server in Has that has priority for keeping its replica, "" for any.
 	Keeps string
 }
 
-// Place returns the servers for the copies of a stream, sorted by name. It prefers servers that
-// already have the stream, then those with the fewest streams. All are in one cluster: the one that
-// the placement names, or else the client's if it has room, or else another one. [JC-30] [JC-31]
+// Place returns the servers for the replicas of a stream, sorted by name. It prefers servers that already have
+// the stream, then those with the fewest streams. All are in one cluster: the one that the placement names, or
+// else the client's if it has space, or else another one. [JC-30] [JC-31]
 func Place(servers []Server, r *Request) ([]string, *api.Error) {
 	placement := r.Config.Placement
 	if placement == nil {
@@ -91,8 +91,8 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// chooseServers returns servers of one cluster, nil if there are not enough. It adds to why what
-// speaks against the others.
+// chooseServers returns servers of one cluster, nil if there are not enough. It adds to why the reasons for
+// rejecting the others.
 func chooseServers(servers []Server, cluster string, tags []string, r *Request, why *refusal) (chosen []string) {
 	var fit []*Server
 	for i := range servers {
@@ -115,7 +115,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 	absent := 0
 	for _, s := range fit {
 		if s.Gone && !slices.Contains(r.Has, s.Name) {
-			if absent++; 2*absent >= r.Config.Replicas { // a majority has to be there
+			if absent++; 2*absent >= r.Config.Replicas { // a majority must be online
 				why.add(offline, "")
 				break
 			}
@@ -136,8 +136,8 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 	return nil
 }
 
-// findObstacle returns the first reason why a server cannot have a copy, regardless of the other
-// servers chosen, and the placement's tag if that is the reason.
+// findObstacle returns the first reason why a server cannot have a replica, regardless of the other servers
+// chosen, and the placement's tag if that is the reason.
 func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string) {
 	has := slices.Contains(r.Has, s.Name)
 	if !has && s.hasTag(NoNewReplicas) {
@@ -146,12 +146,12 @@ func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string
 	if o, tag := s.matchTags(tags); o != none || has {
 		return o, tag
 	}
-	room := s.File
+	space := s.File
 	if r.Config.Storage == api.MemoryStorage {
-		room = s.Memory
+		space = s.Memory
 	}
 	switch {
-	case r.Config.MaxBytes > max(room, 0):
+	case r.Config.MaxBytes > max(space, 0):
 		return noStorage, ""
 	case s.Full && r.Config.Replicas > 1:
 		return tooManyGroups, ""
@@ -172,8 +172,8 @@ func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
 	return none, ""
 }
 
-// Suits reports whether a server of a cluster, with tags, is what a placement asks for. Letter case
-// matters in the name of the cluster only. [JC-30]
+// Suits reports whether a server with the given cluster and tags matches a placement. Letter case matters in
+// the name of the cluster only. [JC-30]
 func Suits(cluster string, tags []string, p *api.Placement) bool {
 	s := Server{Tags: tags}
 	o, _ := s.matchTags(p.Tags)
@@ -184,7 +184,7 @@ func (s *Server) hasTag(tag string) bool {
 	return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 }
 
-// uniqueTag returns the server's tag of the kind that no two copies may share.
+// uniqueTag returns the server's tag of the kind that no two replicas may share.
 func (s *Server) uniqueTag() (tag string, ok bool) {
 	for _, t := range s.Tags {
 		if s.isUniqueTag(t) {
@@ -194,7 +194,7 @@ func (s *Server) uniqueTag() (tag string, ok bool) {
 	return "", false
 }
 
-// isUniqueTag reports whether a tag is of that kind.
+// isUniqueTag reports whether a tag starts with the server's UniqueTag prefix.
 func (s *Server) isUniqueTag(tag string) bool {
 	return strings.HasPrefix(strings.ToLower(tag), strings.ToLower(s.UniqueTag))
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// site returns two clusters of three servers: disks differ, and a is the fullest everywhere.
-func site() []Server {
+// twoClusters returns two clusters of three servers: disks differ, and a is the fullest in each.
+func twoClusters() []Server {
 	var list []Server
 	for _, cluster := range []string{"EAST", "WEST"} {
 		for i, zone := range []string{"a", "b", "c"} {
@@ -29,10 +29,10 @@ func TestPlace(t *testing.T) {
 		has    []string
 		change func(s *Server)
 		want   []string
-		err    string // behind "no suitable peers for placement"
+		err    string // after "no suitable peers for placement"
 	}{
 		{name: "the cluster of the client, where there are fewest", want: []string{"WEST-c"}},
-		{name: "three copies", config: api.StreamConfig{Replicas: 3}, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
+		{name: "three replicas", config: api.StreamConfig{Replicas: 3}, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
 		{name: "more than any cluster has", config: api.StreamConfig{Replicas: 5}, err: ""},
 		{name: "another cluster", config: api.StreamConfig{Placement: &api.Placement{Cluster: "EAST"}}, want: []string{"EAST-c"}},
 		{name: "an unknown cluster", config: api.StreamConfig{Placement: &api.Placement{Cluster: "NORTH"}}, err: ""},
@@ -47,25 +47,25 @@ func TestPlace(t *testing.T) {
 			err:    ", exclude tag set, insufficient storage, tags not matched ['disk:ssd']"},
 		{name: "a cluster in another case", config: api.StreamConfig{Placement: &api.Placement{Cluster: "east"}}, err: ""},
 		{name: "only one disk is large enough", config: api.StreamConfig{MaxBytes: 2500}, want: []string{"WEST-c"}},
-		{name: "no memory is", config: api.StreamConfig{MaxBytes: 2500, Storage: api.MemoryStorage}, err: ", insufficient storage"},
+		{name: "no server has enough memory", config: api.StreamConfig{MaxBytes: 2500, Storage: api.MemoryStorage}, err: ", insufficient storage"},
 		{name: "one in each zone", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTag = "az:" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
 		{name: "not enough kinds of disks", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.UniqueTag = "disk:" }, err: ", server tag not unique"},
 		{name: "a placement that names the kind overrides it", config: api.StreamConfig{Replicas: 2, Placement: &api.Placement{Tags: []string{"Disk:ssd"}}},
 			change: func(s *Server) { s.UniqueTag = "disk:" }, want: []string{"WEST-a", "WEST-b"}},
 		{name: "one that excludes a tag does not", config: api.StreamConfig{Replicas: 2, Placement: &api.Placement{Cluster: "WEST", Tags: []string{"!disk:hdd"}}},
 			change: func(s *Server) { s.UniqueTag = "disk:" }, err: ", server tag not unique, tags excluded ['disk:hdd']"},
-		{name: "servers that want no copies", change: func(s *Server) { s.Tags = append(s.Tags, "!jetstream") }, err: ", exclude tag set"},
+		{name: "servers that want no replicas", change: func(s *Server) { s.Tags = append(s.Tags, "!jetstream") }, err: ", exclude tag set"},
 		{name: "they keep what they have", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a", "EAST-b"},
 			change: func(s *Server) { s.Tags = append(s.Tags, "!jetstream") }, want: []string{"EAST-a", "EAST-b"}},
-		{name: "one more copy", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a"}, want: []string{"EAST-a", "EAST-c"}},
-		{name: "while one of three is away", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
-		{name: "those that are there first", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b"}},
+		{name: "one more replica", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a"}, want: []string{"EAST-a", "EAST-c"}},
+		{name: "while one of three is offline", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
+		{name: "online servers first", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b"}},
 		{name: "not without a majority", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Streams < 3 }, err: ", peer offline"},
 		{name: "max_ha_assets", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Full = true }, err: ", miscellaneous issue"},
-		{name: "one copy in spite of it", change: func(s *Server) { s.Full = true }, want: []string{"WEST-c"}},
-		{name: "where nobody is there", change: func(s *Server) { s.Gone = s.Cluster == "WEST" }, want: []string{"EAST-c"}},
+		{name: "one replica in spite of it", change: func(s *Server) { s.Full = true }, want: []string{"WEST-c"}},
+		{name: "the client's cluster is offline", change: func(s *Server) { s.Gone = s.Cluster == "WEST" }, want: []string{"EAST-c"}},
 	} {
-		servers := site()
+		servers := twoClusters()
 		for i := range servers {
 			if row.change != nil {
 				row.change(&servers[i])
@@ -83,7 +83,7 @@ func TestPlace(t *testing.T) {
 
 // A stream that is to grow beyond max_ha_assets gets another error than a new one. [JC-31]
 func TestGrowingOntoFullServers(t *testing.T) {
-	servers := site()
+	servers := twoClusters()
 	for i := range servers {
 		servers[i].Full = true
 	}
@@ -93,7 +93,8 @@ func TestGrowingOntoFullServers(t *testing.T) {
 	}
 }
 
-// The wish of a step-down names its cluster exactly, and its tags in any case. [JC-30] [JC-41]
+// The placement of a step-down request matches the cluster exactly, and tags in any letter case. [JC-30]
+// [JC-41]
 func TestSuits(t *testing.T) {
 	tags := []string{"disk:ssd"}
 	if !Suits("EAST", tags, &api.Placement{Cluster: "EAST", Tags: []string{"DISK:ssd"}}) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// obstacle is why a server does not get a copy.
+// obstacle is why a server does not get a replica.
 type obstacle uint8
 
 const none obstacle = 0

@@ -17,8 +17,7 @@ import (
 // Key names a stream in a system.
 type Key struct{ Account, Stream string }
 
-// subject returns the subject of a stream in the list. Stream names have no dots; account names
-// may.
+// subject returns the subject of a stream's record in the store. Stream names have no dots; account names may.
 func (k Key) subject() string { return k.Stream + "." + k.Account }
 
 func parseKey(subject []byte) (k Key, ok bool) {
@@ -26,7 +25,7 @@ func parseKey(subject []byte) (k Key, ok bool) {
 	return k, ok && k.Stream != "" && k.Account != ""
 }
 
-// Record is the list's entry for a stream. It is immutable: a change makes a new one.
+// Record is the meta group's entry for a stream. It is immutable: a change makes a new one.
 type Record struct {
 	// ID distinguishes it from earlier streams of the same name.
 	ID string `json:"id"`
@@ -34,62 +33,65 @@ type Record struct {
 	Config json.RawMessage `json:"config,omitempty"`
 	// Revision is incremented with each change of the entry.
 	Revision uint64 `json:"revision,omitempty"`
-	// Members are the servers that should have a copy. The stream's group, if it has one, brings that about.
+	// Members are the servers that should have a replica. The stream's group, if it has one, changes its
+	// membership to match.
 	Members []string  `json:"members,omitempty"`
 	Created time.Time `json:"created,omitzero"`
-	// Origin is where the stream was before it was moved last, nil for one that was not.
+	// Origin is the stream's placement before its last move, nil if it was never moved.
 	Origin *Origin `json:"origin,omitempty"`
-	// Group names the group of its copies, and Identity is the identity of their stores: "" and 0 for a
-	// stream with one copy.
+	// Group names the stream's Raft group, and Identity is the identity of its replicas' stores: "" and 0 for
+	// an unreplicated stream.
 	Group    string `json:"group,omitempty"`
 	Identity uint64 `json:"identity,omitempty"`
-	// BootstrapServer is the server that has the stream when the group begins: only that one may begin it.
+	// BootstrapServer is the server that has the stream when the group is created: only it may bootstrap the
+	// group.
 	BootstrapServer string `json:"holder,omitempty"`
-	// Migrated is the position of the nats-server copy from which the group began, nil for other streams.
+	// Migrated is the position of the nats-server replica from which the group was bootstrapped, nil for other
+	// streams.
 	Migrated *layout.Migrated `json:"former,omitempty"`
 	// Found is when it was assigned because a server had it on disk, zero if it was created in this meta group.
 	Found time.Time `json:"found,omitzero"`
-	// Deleted is when it was deleted, zero for a stream that is there.
+	// Deleted is when it was deleted, zero for a live stream.
 	Deleted time.Time `json:"deleted,omitzero"`
 	// Deletions are the IDs of the last streams that had its name and were deleted. Put sets them.
 	Deletions []string `json:"deletions,omitempty"`
-	// Dissolved are the last groups that it has had, and that have ended without losing anything.
+	// Dissolved are its most recent groups that ended without losing anything.
 	Dissolved []string `json:"dissolved,omitempty"`
-	// Membership is set if the entry is no stream, but the record of a server.
+	// Membership is set if this is the record of a server rather than a stream.
 	Membership *Membership `json:"membership,omitempty"`
 }
 
-// Origin is where a stream was.
+// Origin is the placement of a stream before a move.
 type Origin struct {
 	Members   []string       `json:"members"`
 	Placement *api.Placement `json:"placement,omitempty"`
 }
 
-// deletedAge is how long the list remembers a stream that was deleted.
+// deletedAge is how long the tombstone of a deleted stream is kept.
 const deletedAge = 30 * 24 * time.Hour
 
-// Options are what a list needs.
+// Options configure a StateMachine.
 type Options struct {
-	// Store gives the folder and the keys; the list sets the other fields.
+	// Store gives the directory and the keys; Open sets the other fields.
 	Store file.Options
-	// Committed is called with each change that has been agreed on, in order. Open calls it with the
-	// latest change of each stream.
+	// Committed is called with each committed change, in order. Open calls it with the latest change of each
+	// stream.
 	Committed func(k Key, rec *Record)
 }
 
-// StateMachine is one server's copy of the list. Its methods belong to the groups' goroutine. It implements
-// quorum.Machine except for End.
+// StateMachine is one server's replica of the meta group's state. Its methods belong to the groups' goroutine.
+// It implements raft.StateMachine except for End.
 type StateMachine struct {
 	store     *file.Store
 	committed func(Key, *Record)
 	sender    catchup.Sender
 	receiver  catchup.Receiver
-	streams   map[Key]*Record // with those that were deleted
+	streams   map[Key]*Record // including tombstones
 
 	leads       bool
-	staged      []change   // of a leader, not proposed yet
-	uncommitted []proposal // not agreed on yet
-	failed      error      // why it cannot go on
+	staged      []change   // the leader's changes that are not proposed yet
+	uncommitted []proposal // proposed, not committed yet
+	failed      error      // a fatal error, returned for the next entry
 }
 
 type change struct {
@@ -102,13 +104,13 @@ type proposal struct {
 	changes []change
 }
 
-// identity is the identity of the list's store, the same for all copies.
+// identity is the identity of the meta store, the same for all replicas.
 const identity = 1
 
-// Open opens or makes a copy of the list.
+// Open opens or creates the meta store.
 func Open(opt Options) (*StateMachine, error) {
 	o := opt.Store
-	o.Identity, o.Limits = identity, store.Limits{} // copies remove what the leader says
+	o.Identity, o.Limits = identity, store.Limits{} // followers remove only what the leader has removed
 	o.Sync, o.Replicated = file.SyncInterval, true
 	st, err := file.Open(o)
 	if err != nil {
@@ -124,7 +126,7 @@ func Open(opt Options) (*StateMachine, error) {
 	return sm, nil
 }
 
-// loadAll reads the list from its store.
+// loadAll reads all records from the store.
 func (sm *StateMachine) loadAll() error {
 	sm.streams = make(map[Key]*Record)
 	var r store.Record
@@ -156,7 +158,7 @@ func parseChange(r *store.Record) (c change, err error) {
 	return change{k, rec}, nil
 }
 
-// Get returns a stream, nil if there is none. On the leader that includes changes not yet agreed on.
+// Get returns a stream, nil if there is none. On the leader that includes changes not yet committed.
 func (sm *StateMachine) Get(k Key) *Record {
 	if rec := sm.streams[k]; rec != nil && rec.Deleted.IsZero() {
 		return rec
@@ -164,13 +166,13 @@ func (sm *StateMachine) Get(k Key) *Record {
 	return nil
 }
 
-// Deleted reports whether the stream with an id was deleted: only then may its data go.
+// Deleted reports whether the stream with an ID was deleted: only then may its data be removed.
 func (sm *StateMachine) Deleted(k Key, id string) bool {
 	rec := sm.streams[k]
 	return rec != nil && rec.ID == id && !rec.Deleted.IsZero()
 }
 
-// Each calls f for all streams, in no order.
+// Each calls f for all streams, in no particular order.
 func (sm *StateMachine) Each(f func(k Key, rec *Record)) {
 	for k, rec := range sm.streams {
 		if rec.Deleted.IsZero() {
@@ -179,7 +181,7 @@ func (sm *StateMachine) Each(f func(k Key, rec *Record)) {
 	}
 }
 
-// ErrNotLeader means that another server changes the list.
+// ErrNotLeader means that this server is not the meta leader.
 var ErrNotLeader = errors.New("this server does not lead the list of streams")
 
 // Put adds or changes a stream. Only the leader may call it.

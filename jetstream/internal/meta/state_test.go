@@ -17,11 +17,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// server is one copy of the list, and what it was told.
+// server is one replica of the meta group, with the changes reported to it.
 type server struct {
 	*StateMachine
-	disk *vfs.Mem
-	told map[Key]string // ids of the streams that are there
+	disk     *vfs.Mem
+	reported map[Key]string // IDs of the live streams
 }
 
 func (s *server) open(t *testing.T) {
@@ -30,8 +30,8 @@ func (s *server) open(t *testing.T) {
 	s.StateMachine, err = Open(Options{
 		Store: file.Options{FS: s.disk, Dir: "list"},
 		Committed: func(k Key, x *Record) {
-			if delete(s.told, k); x.Deleted.IsZero() {
-				s.told[k] = x.ID
+			if delete(s.reported, k); x.Deleted.IsZero() {
+				s.reported[k] = x.ID
 			}
 		},
 	})
@@ -40,14 +40,14 @@ func (s *server) open(t *testing.T) {
 	}
 }
 
-// ids returns the streams of a list.
+// ids returns the IDs of the live streams.
 func (s *server) ids() map[Key]string {
 	all := make(map[Key]string)
 	s.Each(func(k Key, x *Record) { all[k] = x.ID })
 	return all
 }
 
-// system is the copies of the list, and the entries that they have agreed on.
+// system is the replicas of a meta group, and their committed log.
 type system struct {
 	t       *testing.T
 	servers []*server
@@ -57,7 +57,7 @@ type system struct {
 func newSystem(t *testing.T, n int) *system {
 	y := &system{t: t}
 	for range n {
-		s := &server{disk: vfs.NewMem(), told: map[Key]string{}}
+		s := &server{disk: vfs.NewMem(), reported: map[Key]string{}}
 		s.open(t)
 		y.servers = append(y.servers, s)
 	}
@@ -71,8 +71,8 @@ func (y *system) must(err error) {
 	}
 }
 
-// agree has all others do what the leader has changed.
-func (y *system) agree(leader *server) {
+// commit commits the leader's changes, and applies them on the other servers.
+func (y *system) commit(leader *server) {
 	y.t.Helper()
 	index := uint64(len(y.log) + 1)
 	entry, err := leader.Changes(index)
@@ -96,9 +96,9 @@ func (y *system) catchUp(s *server) {
 	}
 }
 
-// Streams come and go under changing leaders, who may lose what nobody has agreed to: all
-// servers have the same list, and each was told of all that is in it.
-func TestListsAreTheSame(t *testing.T) {
+// Streams are created and deleted under changing leaders, which may lose uncommitted changes. All servers end
+// with the same state, and each has reported all of it.
+func TestMetaReplicasConverge(t *testing.T) {
 	from, to := testutil.Seeds(20)
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 2))
@@ -113,7 +113,7 @@ func TestListsAreTheSame(t *testing.T) {
 			case r < 12:
 				y.must(leader.Delete(k))
 			case r < 18:
-				y.agree(leader)
+				y.commit(leader)
 			case r == 18: // another one leads
 				leader.Follow("")
 				leader = y.servers[rng.IntN(3)]
@@ -127,54 +127,54 @@ func TestListsAreTheSame(t *testing.T) {
 				}
 			}
 		}
-		y.agree(leader)
+		y.commit(leader)
 		want := leader.ids()
 		for i, s := range y.servers {
-			if got := s.ids(); !maps.Equal(got, want) || !maps.Equal(s.told, want) {
-				t.Fatalf("seed %d: server %d has %v and was told %v, want %v (MIDGE_SEED=%d runs it alone)", seed, i, got, s.told, want, seed)
+			if got := s.ids(); !maps.Equal(got, want) || !maps.Equal(s.reported, want) {
+				t.Fatalf("seed %d: server %d has %v and reported %v, want %v (MIDGE_SEED=%d runs it alone)", seed, i, got, s.reported, want, seed)
 			}
 		}
 	}
 }
 
-// A server that was away for long gets the list itself. It learns what was deleted, by the
-// id: a later stream of that name is another one. [JC-97]
-func TestListForWhoWasAway(t *testing.T) {
+// A server that was offline for long gets a snapshot. It learns by ID what was deleted: a later stream of the
+// same name is a different one. [JC-97]
+func TestSnapshotForOfflineServer(t *testing.T) {
 	y := newSystem(t, 2)
-	leader, away := y.servers[0], y.servers[1]
+	leader, offline := y.servers[0], y.servers[1]
 	leader.Lead(1)
 	orders, jobs, kept := Key{"A", "ORDERS"}, Key{"A", "JOBS"}, Key{"A", "KEPT"}
 	for _, k := range []Key{orders, jobs, kept} {
 		y.must(leader.Put(k, &Record{ID: "first"}))
 	}
-	y.agree(leader)
+	y.commit(leader)
 
 	y.servers = y.servers[:1]
 	y.must(leader.Delete(orders))
 	y.must(leader.Delete(jobs))
-	y.agree(leader)
+	y.commit(leader)
 	y.must(leader.Put(jobs, &Record{ID: "second"}))
-	y.agree(leader)
+	y.commit(leader)
 	index := uint64(len(y.log))
 	var ask []byte
 	for first := true; first || ask != nil; first = false {
 		part, err := leader.Snapshot(index, ask)
 		y.must(err)
-		ask, err = away.InstallSnapshot(index, part, first)
+		ask, err = offline.InstallSnapshot(index, part, first)
 		y.must(err)
 	}
-	if away.Applied() != index || away.Get(orders) != nil || away.Get(jobs).ID != "second" || away.Get(kept).ID != "first" {
-		t.Errorf("after %d of %d entries it has %v", away.Applied(), index, away.ids())
+	if offline.Applied() != index || offline.Get(orders) != nil || offline.Get(jobs).ID != "second" || offline.Get(kept).ID != "first" {
+		t.Errorf("after %d of %d entries it has %v", offline.Applied(), index, offline.ids())
 	}
-	if !away.Deleted(orders, "first") || away.Deleted(orders, "other") || away.Deleted(jobs, "second") {
+	if !offline.Deleted(orders, "first") || offline.Deleted(orders, "other") || offline.Deleted(jobs, "second") {
 		t.Error("what was deleted is not known by its id")
 	}
-	if want := map[Key]string{jobs: "second", kept: "first"}; !maps.Equal(away.told, want) {
-		t.Errorf("it was told %v, want %v", away.told, want)
+	if want := map[Key]string{jobs: "second", kept: "first"}; !maps.Equal(offline.reported, want) {
+		t.Errorf("it reported %v, want %v", offline.reported, want)
 	}
 }
 
-// The list forgets a deleted stream after a month, when another one is deleted.
+// The meta group forgets a deleted stream after a month, when another one is deleted.
 func TestDeletedStreamsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		y := newSystem(t, 2)
@@ -184,12 +184,12 @@ func TestDeletedStreamsAreForgotten(t *testing.T) {
 		for _, k := range []Key{old, late} {
 			y.must(leader.Put(k, &Record{ID: "1"}))
 			y.must(leader.Delete(k))
-			y.agree(leader)
+			y.commit(leader)
 			<-time.After(deletedAge + time.Hour)
 		}
 		y.must(leader.Put(old, &Record{ID: "2"}))
 		y.must(leader.Delete(old))
-		y.agree(leader)
+		y.commit(leader)
 		for _, s := range y.servers {
 			if s.Deleted(late, "1") || !s.Deleted(old, "2") || s.store.State().Messages != 1 {
 				t.Errorf("there are %d streams, want the one deleted last", s.store.State().Messages)
@@ -198,11 +198,11 @@ func TestDeletedStreamsAreForgotten(t *testing.T) {
 	})
 }
 
-// Only the leader changes the list, and what it is sent by others may be anything.
-func TestListRefuses(t *testing.T) {
+// Only the leader may change the state, and a malformed entry does not crash a follower.
+func TestFollowerRefusesBadChanges(t *testing.T) {
 	y := newSystem(t, 2)
 	if err := y.servers[1].Put(Key{"A", "S"}, &Record{}); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("a copy takes a stream: %v", err)
+		t.Errorf("a follower accepts a stream: %v", err)
 	}
 	leader := y.servers[0]
 	leader.Lead(1)
@@ -212,7 +212,7 @@ func TestListRefuses(t *testing.T) {
 	for i := range entry {
 		for _, bad := range [][]byte{entry[:i], slices.Concat(entry[:i], []byte{entry[i] ^ 0x55}, entry[i+1:])} {
 			s := newSystem(t, 1).servers[0]
-			_ = s.Apply(1, bad) // an error, or another list: no crash
+			_ = s.Apply(1, bad) // an error or a different state, but no crash
 		}
 	}
 }

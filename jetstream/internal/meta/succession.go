@@ -6,12 +6,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Deletions are lost with the meta group's files, so a stream that was deleted while its server was away
-// is found on disk again, and may be assigned before the stream that took its name or subjects. Two such
-// streams cannot have existed together, so the older one is the deleted one. [JC-98]
+// Deletions are lost with the meta group's files, so a stream that was deleted while its server was offline is
+// found on disk again, and may be assigned before the stream that took its name or subjects. Two such streams
+// cannot have existed together, so the older one is the deleted one. [JC-98]
 
-// YieldsTo reports whether a stream that was created at some time is the successor of s: it is newer, and
-// already existed when s was found on a disk.
+// YieldsTo reports whether a stream created at the given time is the successor of rec: it is newer, and
+// already existed when rec was found on a disk.
 func (rec *Record) YieldsTo(created time.Time) bool {
 	return rec.Created.Before(created) && created.Before(rec.Found)
 }
@@ -50,7 +50,7 @@ func (as *Assignments) HasSuccessor(account string, c *api.StreamConfig, created
 	return false
 }
 
-// Withdraw takes a stream out of the list for its successor, without deleting it: the tombstone has the
+// Withdraw unassigns a stream in favour of its successor, without deleting it: the tombstone has the
 // successor's ID. Only the leader may call it.
 func (sm *StateMachine) Withdraw(k Key, successor string) error {
 	return sm.Put(k, &Record{ID: successor, Deleted: time.Now().UTC()})
