@@ -8,30 +8,30 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Dedupe remembers for some seconds which calls this server has taken on, so that it does not carry
-// out one twice that was repeated, or held on another server.
+// Dedupe remembers for a few seconds which requests this server has accepted, so that it does not execute one
+// twice that was repeated, or held on another server.
 type Dedupe struct {
 	mu          sync.Mutex // guards the fields below
-	turned      time.Time
+	rotated     time.Time
 	now, before map[requestKey]struct{}
 }
 
 type requestKey struct{ reply, scope string }
 
-// dedupeWindow is for how long at least they are remembered.
+// dedupeWindow is the minimum time for which a request is remembered.
 const dedupeWindow = 5 * time.Second
 
-// Admit reports whether a call is to be answered: not if it was admitted before in the same scope, such
-// as the stream that it is about. A client may use one reply subject for many calls, so that is checked
-// only if an import has generated the subject, or again says that another server has held the call.
+// Admit reports whether to handle a request: not if it was admitted before in the same scope, such as its
+// stream. A client may use one reply subject for many requests, so duplicates are rejected only if an import
+// has generated the subject, or if again is set because another server has held the request.
 func (d *Dedupe) Admit(reply, scope string, again bool) bool {
 	if reply == "" {
 		return true
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now := time.Now(); now.Sub(d.turned) > dedupeWindow {
-		d.turned, d.before, d.now = now, d.now, make(map[requestKey]struct{})
+	if now := time.Now(); now.Sub(d.rotated) > dedupeWindow {
+		d.rotated, d.before, d.now = now, d.now, make(map[requestKey]struct{})
 	}
 	k := requestKey{reply, scope}
 	_, now := d.now[k]

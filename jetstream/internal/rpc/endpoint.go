@@ -1,14 +1,3 @@
-// Package peers is how servers that share streams talk to each other: by messages in the system
-// account.
-//
-//	$SYS._STREAMS.ALL               each server's announcement, each second
-//	$SYS._STREAMS.USE               what accounts have stored on it
-//	$SYS._STREAMS.<server>.GROUPS   messages of their groups (jetstream/internal/cluster)
-//	$SYS._STREAMS.<server>.CALL     one server asks another, or hands over a call of the API
-//	$SYS._STREAMS.<server>.ANSWER   the answer to a call
-//
-// <server> is a hash of the server's name. Package core keeps these subjects from clients and
-// leafnodes. [P-32]
 package rpc
 
 import (
@@ -40,23 +29,23 @@ const (
 )
 
 const (
-	// Timeout is how long a server waits for an answer.
+	// Timeout is how long a server waits for a response.
 	Timeout = 3 * time.Second
-	// vainInterval is how often it checks whether an answer is still wanted.
-	vainInterval = 20 * time.Millisecond
-	maxRequests  = 10_000
-	maxOutbox    = 64 << 10
-	workers      = 8
+	// cancelInterval is how often Call checks whether the response is still wanted.
+	cancelInterval = 20 * time.Millisecond
+	maxRequests    = 10_000
+	maxOutbox      = 64 << 10
+	workers        = 8
 )
 
 func subjectOf(server, kind string) string { return prefix + token.ShortName(server, 16) + kind }
 
-// Options are what a server needs to talk to others. All are required.
+// Options configure an Endpoint. All are required.
 type Options struct {
 	Server string // the name of this server
 	Broker *core.Broker
 	System *core.Account
-	// Serve handles another server's call. Its result is sent as JSON.
+	// Serve handles another server's request. Its result is sent as JSON.
 	Serve func(p *core.Publisher, c *Request) (any, *api.Error)
 }
 
@@ -72,7 +61,7 @@ type Endpoint struct {
 	groupPublisher *core.Publisher // used by SendGroups
 
 	mu      sync.Mutex // guards the fields below
-	last    uint64     // ID of a call; it starts at random, so that no late answer from before a restart matches
+	last    uint64     // ID of the last request; starts at random, so that no late response from before a restart matches
 	waiting map[uint64]chan *response
 }
 
@@ -81,15 +70,15 @@ type outgoing struct {
 	payload []byte
 }
 
-// Request is what one server asks another.
+// Request is a request from one server to another.
 type Request struct {
 	From string          `json:"from"`
-	ID   uint64          `json:"id,omitempty"` // 0 if nobody waits for an answer
+	ID   uint64          `json:"id,omitempty"` // 0 if nobody waits for a response
 	What string          `json:"what"`
 	Body json.RawMessage `json:"body"`
 }
 
-// Read reads the body of a call.
+// Read decodes the body of the request.
 func (c *Request) Read(into any) *api.Error {
 	if err := json.Unmarshal(c.Body, into); err != nil {
 		return api.ErrBadRequest
@@ -97,14 +86,14 @@ func (c *Request) Read(into any) *api.Error {
 	return nil
 }
 
-// response is the reply to a Call.
+// response is the reply to a Request.
 type response struct {
 	ID    uint64          `json:"id"`
 	Error *api.Error      `json:"error,omitempty"`
 	Body  json.RawMessage `json:"body,omitempty"`
 }
 
-// NewEndpoint returns a Peers. Messages are queued until Open is called.
+// NewEndpoint returns an Endpoint. Messages are queued until Open is called.
 func NewEndpoint(opt Options) *Endpoint {
 	return &Endpoint{
 		opt: opt, outbox: queue.New[outgoing](maxOutbox), inbox: make(chan *Request, maxRequests), stop: make(chan struct{}),
@@ -112,7 +101,7 @@ func NewEndpoint(opt Options) *Endpoint {
 	}
 }
 
-// Groups takes messages of other servers' groups.
+// Groups receives the messages of other servers' Raft groups.
 type Groups interface {
 	// Receive queues a message and keeps the slice. Work processes those that were queued with later set.
 	Receive(message []byte, later bool) error
@@ -141,7 +130,7 @@ func (ep *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
 	}
 	ep.workers.Go("jetstream send", ep.sendAll)
 	for range workers {
-		ep.workers.Go("jetstream peers", ep.serveRequests)
+		ep.workers.Go("jetstream rpc", ep.serveRequests)
 	}
 	return nil
 }
@@ -196,7 +185,7 @@ func (ep *Endpoint) SendGroups(server string, message []byte) {
 // Send sends a message to a subject that all servers hear.
 func (ep *Endpoint) Send(subject string, message []byte) { ep.outbox.Push(outgoing{subject, message}) }
 
-// Publish sends something as JSON.
+// Publish sends body as JSON.
 func (ep *Endpoint) Publish(subject string, body any) {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -206,33 +195,33 @@ func (ep *Endpoint) Publish(subject string, body any) {
 	ep.Send(subject, text)
 }
 
-// ErrNoResponse means that another server did not answer in time.
+// ErrNoResponse means that another server did not respond in time.
 var ErrNoResponse = errors.New("the other server does not answer")
 
-// Call sends a call to another server and waits for the answer, which is decoded into a unless a is
-// nil. It gives up early when vain, which may be nil, returns true.
-func (ep *Endpoint) Call(server, what string, q, a any, vain func() bool) error {
+// Call sends the request q to another server and waits for the response, which is decoded into a unless a is
+// nil. It gives up early when canceled, which may be nil, returns true.
+func (ep *Endpoint) Call(server, method string, q, a any, canceled func() bool) error {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return err
 	}
-	answered := make(chan *response, 1)
+	responded := make(chan *response, 1)
 	ep.mu.Lock()
 	ep.last++
 	id := ep.last
-	ep.waiting[id] = answered
+	ep.waiting[id] = responded
 	ep.mu.Unlock()
 	defer func() {
 		ep.mu.Lock()
 		delete(ep.waiting, id)
 		ep.mu.Unlock()
 	}()
-	ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, ID: id, What: what, Body: body})
-	tick := time.NewTicker(vainInterval)
+	ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, ID: id, What: method, Body: body})
+	tick := time.NewTicker(cancelInterval)
 	defer tick.Stop()
 	for deadline := time.Now().Add(Timeout); ; {
 		select {
-		case x := <-answered:
+		case x := <-responded:
 			if x.Error != nil {
 				return x.Error
 			}
@@ -241,19 +230,19 @@ func (ep *Endpoint) Call(server, what string, q, a any, vain func() bool) error 
 			}
 			return json.Unmarshal(x.Body, a)
 		case now := <-tick.C:
-			if now.After(deadline) || vain != nil && vain() {
-				return fmt.Errorf("ask %q for %q: %w", server, what, ErrNoResponse)
+			if now.After(deadline) || canceled != nil && canceled() {
+				return fmt.Errorf("ask %q for %q: %w", server, method, ErrNoResponse)
 			}
 		}
 	}
 }
 
-// CallAll asks servers at the same time.
-func (ep *Endpoint) CallAll(servers []string, ask func(server string) error) {
+// CallAll runs call for all servers concurrently, waits, and logs the errors.
+func (ep *Endpoint) CallAll(servers []string, call func(server string) error) {
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
-			if err := ask(server); err != nil {
+			if err := call(server); err != nil {
 				ep.opt.Broker.Log().Debugf("JetStream: %v", err)
 			}
 		})
@@ -261,11 +250,11 @@ func (ep *Endpoint) CallAll(servers []string, ask func(server string) error) {
 	wg.Wait()
 }
 
-// Request sends a call to another server without waiting for an answer.
-func (ep *Endpoint) Request(server, what string, q any) error {
+// Request sends a request to another server without waiting for a response.
+func (ep *Endpoint) Request(server, method string, q any) error {
 	body, err := json.Marshal(q)
 	if err == nil {
-		ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, What: what, Body: body})
+		ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, What: method, Body: body})
 	}
 	return err
 }
@@ -291,13 +280,13 @@ func (ep *Endpoint) receiveResponse(b []byte) error {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	if w := ep.waiting[a.ID]; w != nil {
-		w <- a // it has room for the one answer
+		w <- a // buffered for the one response
 		delete(ep.waiting, a.ID)
 	}
 	return nil
 }
 
-// serveRequest answers one call. A panic fails this call only.
+// serveRequest handles one request. A panic fails only that request.
 func (ep *Endpoint) serveRequest(pub *core.Publisher, c *Request) (body any, err *api.Error) {
 	if failed := pub.Guard("another server's request", c.What, func() { body, err = ep.opt.Serve(pub, c) }); failed != nil {
 		return nil, api.ErrStreamGeneralError.With(failed)
@@ -305,7 +294,7 @@ func (ep *Endpoint) serveRequest(pub *core.Publisher, c *Request) (body any, err
 	return body, err
 }
 
-// serveRequests answers what other servers ask.
+// serveRequests handles the requests of other servers until the endpoint is closed.
 func (ep *Endpoint) serveRequests() {
 	pub := ep.opt.Broker.NewPublisher(core.KindJetStream)
 	for {
@@ -317,7 +306,7 @@ func (ep *Endpoint) serveRequests() {
 				continue
 			}
 			a := &response{ID: c.ID, Error: err}
-			if a.Body, _ = json.Marshal(body); err != nil { // they always have a JSON form
+			if a.Body, _ = json.Marshal(body); err != nil { // results always have a JSON form
 				a.Body = nil
 			}
 			ep.Publish(subjectOf(c.From, responses), a)

@@ -9,12 +9,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-func TestPanicFailsOneCall(t *testing.T) {
+func TestPanicFailsOneRequest(t *testing.T) {
 	log := new(testutil.Log)
 	b := core.New(new(group.Group), log)
 	ep := NewEndpoint(Options{Server: "N", Broker: b, System: b.Account("$SYS"), Serve: func(*core.Publisher, *Request) (any, *api.Error) { panic("planted") }})
 	_, err := ep.serveRequest(b.NewPublisher(core.KindJetStream), &Request{What: "serve"})
 	if err == nil || err.Description != core.ErrInternal.Error() || !log.Has(`Panic in another server's request "serve": "planted"`) {
-		t.Errorf("the answer is %v, and the log:\n%s", err, log)
+		t.Errorf("the response is %v, and the log:\n%s", err, log)
 	}
 }

@@ -1,5 +1,3 @@
-// Package callqueue hands calls of clients to workers, so that each client finds its own
-// calls done in order.
 package rpc
 
 import (
@@ -10,14 +8,14 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Caller is whose calls are kept in order: a connection, and for a link or the
-// server's own publishers also the inbox that the answer goes to.
+// Caller identifies a sender whose requests are kept in order: a connection and, for a link or the server's
+// own publishers, also the inbox of the response.
 type Caller struct {
 	from  *core.Publisher
 	inbox string
 }
 
-// CallerOf returns whose call a message is.
+// CallerOf returns the caller of a request.
 func CallerOf(p *core.Publisher, m *core.Msg) Caller {
 	if m.From.IsClient() {
 		return Caller{from: p}
@@ -25,111 +23,110 @@ func CallerOf(p *core.Publisher, m *core.Msg) Caller {
 	return Caller{p, inboxOf(m.Reply)}
 }
 
-// CallerAt returns the caller of a call that another server has forwarded, by its reply subject.
+// CallerAt returns the caller of a request that another server has forwarded, by its reply subject.
 func CallerAt(reply []byte) Caller { return Caller{inbox: inboxOf(reply)} }
 
 func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte(reply, '.'), 0)]) }
 
-// Queue hands calls to workers: those of one caller one after the other, as they
-// came, those of several at the same time. So a client that does not wait for
-// answers finds its calls done in its own order, as on the reference.
+// Queue distributes requests to workers: those of one caller in order of arrival, those of different callers
+// concurrently. So the requests of a client that does not wait for responses are executed in order, as on
+// nats-server.
 type Queue[T any] struct {
 	// Immutable after construction.
 	limit int
-	first chan queued[T] // of callers that have nothing worked on; has room for limit
+	first chan queued[T] // the next request of each idle caller; its capacity is limit
 
 	mu     sync.Mutex     // guards the fields below
-	behind map[Caller][]T // what waits for an earlier call of the same caller
+	behind map[Caller][]T // requests that wait for an earlier one of the same caller
 	count  int
 }
 
 type queued[T any] struct {
-	who  Caller
-	call T
+	who     Caller
+	request T
 }
 
-// NewQueue returns a queue in which limit calls may wait.
+// NewQueue returns a queue in which limit requests may wait.
 func NewQueue[T any](limit int) *Queue[T] {
 	return &Queue[T]{limit: limit, first: make(chan queued[T], limit), behind: make(map[Caller][]T)}
 }
 
-// Push reports whether there was room. It never waits.
-func (l *Queue[T]) Push(who Caller, call T) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.count >= l.limit {
+// Push queues a request, and reports whether there was space. It never waits.
+func (q *Queue[T]) Push(who Caller, request T) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.count >= q.limit {
 		return false
 	}
-	l.count++
-	waiting, busy := l.behind[who]
+	q.count++
+	waiting, busy := q.behind[who]
 	if busy {
-		l.behind[who] = append(waiting, call)
+		q.behind[who] = append(waiting, request)
 		return true
 	}
-	l.behind[who] = nil
-	l.first <- queued[T]{who, call}
+	q.behind[who] = nil
+	q.first <- queued[T]{who, request}
 	return true
 }
 
-// Drop takes out the calls that wait and are not wanted, and gives their number.
-func (l *Queue[T]) Drop(unwanted func(T) bool) (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	defer func() { l.count -= n }()
-	for who, waiting := range l.behind {
+// Drop removes the waiting requests for which unwanted returns true, and returns their number.
+func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	defer func() { q.count -= n }()
+	for who, waiting := range q.behind {
 		kept := slices.DeleteFunc(waiting, unwanted)
 		n += len(waiting) - len(kept)
-		l.behind[who] = kept
+		q.behind[who] = kept
 	}
-	for range len(l.first) {
+	for range len(q.first) {
 		select {
-		case e := <-l.first:
-			if unwanted(e.call) {
+		case e := <-q.first:
+			if unwanted(e.request) {
 				n++
-				waiting := l.behind[e.who]
+				waiting := q.behind[e.who]
 				if len(waiting) == 0 {
-					delete(l.behind, e.who)
+					delete(q.behind, e.who)
 					continue
 				}
-				e.call, l.behind[e.who] = waiting[0], waiting[1:]
+				e.request, q.behind[e.who] = waiting[0], waiting[1:]
 			}
-			l.first <- e
+			q.first <- e
 		default: // the workers were faster
 		}
 	}
 	return n
 }
 
-// next returns what the caller wants after the call that is done.
-func (l *Queue[T]) next(who Caller) (call T, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.count--
-	waiting := l.behind[who]
+// next finishes a caller's current request, and returns its next one.
+func (q *Queue[T]) next(who Caller) (request T, ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.count--
+	waiting := q.behind[who]
 	if len(waiting) == 0 {
-		delete(l.behind, who)
-		return call, false
+		delete(q.behind, who)
+		return request, false
 	}
-	call, l.behind[who] = waiting[0], waiting[1:]
-	return call, true
+	request, q.behind[who] = waiting[0], waiting[1:]
+	return request, true
 }
 
-// Work does calls until close, and then those that wait. Several goroutines may
-// work.
-func (l *Queue[T]) Work(do func(T)) {
-	for e := range l.first {
-		for more := true; more; e.call, more = l.next(e.who) {
-			do(e.call)
+// Work handles requests until the queue is closed and empty. Several goroutines may call it.
+func (q *Queue[T]) Work(do func(T)) {
+	for e := range q.first {
+		for more := true; more; e.request, more = q.next(e.who) {
+			do(e.request)
 		}
 	}
 }
 
-// Len returns how many calls wait or are worked on.
-func (l *Queue[T]) Len() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.count
+// Len returns how many requests are waiting or being handled.
+func (q *Queue[T]) Len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.count
 }
 
-// Close ends the workers. Nothing may be pushed any more.
-func (l *Queue[T]) Close() { close(l.first) }
+// Close stops the workers once the queue is empty. Push must not be called afterwards.
+func (q *Queue[T]) Close() { close(q.first) }

@@ -7,38 +7,38 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Each server decides by itself whether a call is its to answer. While a server leaves or a leader
-// changes they disagree, and a call may find nobody. So the server where a call entered the system
+// Each server decides by itself whether it is the one to respond to a request. While a server leaves or a
+// leader changes they disagree, and nobody may respond. So the server where a request entered the system
 // publishes it again until it is answered. [JC-23]
 
 const (
-	// firstRepeat is how long a call waits for its first repetition. Each wait is twice the last.
+	// firstRepeat is how long a request waits for its first repetition. Each wait is twice the last.
 	firstRepeat = 200 * time.Millisecond
-	// maxRepeats makes the last one come after three seconds: clients give up after five.
+	// maxRepeats puts the last repetition at three seconds: clients give up after five.
 	maxRepeats = 4
-	// maxRepeated bounds the calls that are being repeated, which add to the load of slow servers.
+	// maxRepeated bounds the requests that are being repeated, which add to the load of slow servers.
 	maxRepeated = 256
 )
 
-// Message is a call as it was published in the system account.
+// Message is a request as it was published in the system account.
 type Message struct {
 	Subject, Reply  string
 	Header, Payload []byte
 }
 
-// Repeater publishes calls again that nobody has answered. Any goroutine may use it.
+// Repeater republishes requests that nobody has answered. Any goroutine may use it.
 type Repeater struct {
 	// Immutable after construction; all are required.
 	Broker *core.Broker
 	System *core.Account
 	Stop   <-chan struct{} // closed when nothing is to be repeated any more
 
-	repeated atomic.Int32 // calls that were repeated and are still watched
+	repeated atomic.Int32 // requests that were repeated and are still watched
 }
 
-// Watch repeats a call that an import has brought into the system account until it is answered. The
-// call must be harmless if two servers carry it out. A repetition takes the same way as the call, so
-// it does not overtake it. Watch keeps m and does not wait.
+// Watch repeats a request that an import has brought into the system account until it is answered. The request
+// must be harmless if two servers execute it. A repetition takes the same path as the original, so it does not
+// overtake it. Watch keeps m and does not wait.
 func (r *Repeater) Watch(m Message) {
 	time.AfterFunc(firstRepeat, func() {
 		defer r.repeated.Add(-1)

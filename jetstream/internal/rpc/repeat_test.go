@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A call is repeated at growing intervals until it is answered, the server stops, or its client has
-// given up. [JC-23]
-func TestCallsAreRepeatedUntilAnswered(t *testing.T) {
+// A request is repeated at growing intervals until it is answered, the server stops, or its client has given
+// up. [JC-23]
+func TestRequestsAreRepeatedUntilAnswered(t *testing.T) {
 	const never = 0
 	for _, c := range []struct {
 		name           string
-		answers, stops int     // at which arrival of the call
+		answers, stops int     // at which arrival of the request
 		want           []int64 // when it arrives, in milliseconds
 	}{
 		{"answered at once", 1, never, []int64{0}},
@@ -64,7 +64,7 @@ func TestCallsAreRepeatedUntilAnswered(t *testing.T) {
 				got = append(got, <-arrivals)
 			}
 			if !slices.Equal(got, c.want) {
-				t.Errorf("%s: the call arrives after %v ms, want %v", c.name, got, c.want)
+				t.Errorf("%s: the request arrives after %v ms, want %v", c.name, got, c.want)
 			}
 			b.CloseAll(protocol.ServerShutdown)
 			workers.Wait()

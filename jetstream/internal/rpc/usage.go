@@ -18,8 +18,8 @@ import (
 const (
 	// useRounds is the number of rounds between two full reports.
 	useRounds = 15
-	// expiryRounds is how long a figure counts that is not repeated. Earlier versions do not mark full
-	// reports, and never take back what they had before a restart.
+	// expiryRounds is for how many rounds a figure counts without being repeated. Earlier versions do not mark
+	// full reports, and never retract what they had before a restart.
 	expiryRounds = 3 * useRounds
 )
 
@@ -36,13 +36,13 @@ func indexOf(kind api.Storage) int {
 	return 1
 }
 
-// Meter counts what an account has stored on this server: the total in tier 0, and by number of
-// copies in the other tiers. Any goroutine may use it.
+// Meter counts what an account has stored on this server: the total in tier 0, and by number of replicas in
+// the other tiers. Any goroutine may use it.
 type Meter struct {
 	tiers [api.MaxReplicas + 1][2]atomic.Int64
 }
 
-// Add counts bytes that a stream has stored, or given back.
+// Add counts bytes that a stream has stored or, if negative, freed.
 func (m *Meter) Add(c *api.StreamConfig, by int64) {
 	m.tiers[0][indexOf(c.Storage)].Add(by)
 	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][indexOf(c.Storage)].Add(by)
@@ -62,7 +62,7 @@ func (m *Meter) Report(into map[string]Stored, account string, tiers bool) {
 	}
 }
 
-// tierSeparator stands between the name of an account and that of a tier.
+// tierSeparator separates the name of an account from that of a tier.
 const tierSeparator = "\n"
 
 // accountTier names a tier of an account.
@@ -84,7 +84,7 @@ type useMessage struct {
 // reportedUse is what another server has reported for a tier of an account.
 type reportedUse struct {
 	stored Stored
-	round  int // of this server, when the report came
+	round  int // this server's round when the report arrived
 }
 
 // StoredElsewhere is what accounts have stored on the other servers that are online.
@@ -95,7 +95,7 @@ type StoredElsewhere struct {
 
 	mu      sync.RWMutex // guards the fields below
 	round   int
-	asked   bool                                   // for a full report
+	asked   bool                                   // another server wants a full report
 	servers map[accountTier]map[string]reportedUse // by account and server
 }
 
@@ -108,7 +108,7 @@ func (x *StoredElsewhere) Publish(ep *Endpoint, here map[string]Stored, online [
 	}
 }
 
-// nextReport runs one round and returns its report, nil if there is nothing to say.
+// nextReport runs one round and returns its report, nil if there is nothing to report.
 func (x *StoredElsewhere) nextReport(here map[string]Stored, online []string) *useMessage {
 	m := &useMessage{Use: make(map[string]Stored)}
 	m.Ask = slices.ContainsFunc(online, func(server string) bool { return !slices.Contains(x.online, server) })
@@ -191,7 +191,7 @@ type Usage struct {
 	Tiers []api.Usage `json:"tiers,omitempty"`
 }
 
-// UsageByTier is the usage of a whole account at index 0, and that of each tier behind it.
+// UsageByTier is the usage of a whole account at index 0, followed by that of each tier.
 type UsageByTier [api.MaxReplicas + 1]api.Usage
 
 // RequestUsage adds up the bytes and consumers that servers hold for an account.

@@ -21,7 +21,7 @@ func deliver(t *testing.T, x *StoredElsewhere, m *useMessage) {
 	}
 }
 
-// What another server has reported counts for as long as it holds. [JC-60]
+// Another server's report counts only while it is valid. [JC-60]
 func TestUsageOfAnotherServer(t *testing.T) {
 	withA, withB, some := []string{"A"}, []string{"B"}, Stored{10, 20}
 	for name, c := range map[string]struct {
