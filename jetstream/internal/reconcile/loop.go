@@ -9,14 +9,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// The delay before an account's streams that do not agree are reconciled again doubles from the
-// first to the second.
+// The delay before an account's out-of-sync streams are retried doubles from minDelay to maxDelay.
 const (
 	minDelay = 50 * time.Millisecond
 	maxDelay = 10 * time.Second
 )
 
-// State is how far a stream is from agreeing with its assignment.
+// State is how far a stream is from matching its assignment.
 type State uint8
 
 // The states.
@@ -35,16 +34,15 @@ type Result struct {
 	Missing, NoAccount bool
 }
 
-// Status is the last result of a stream that does not agree.
+// Status is the last result of a stream that is out of sync.
 type Status struct {
 	meta.Key
 	Result
 	Since time.Time // when State began
 }
 
-// Loop reconciles streams until they agree with their assignments. Each account has its own goroutine
-// while it has work, so one that waits delays no other. Its methods never wait, and any goroutine may
-// call them.
+// Loop reconciles streams until they match their assignments. Each account has its own goroutine while it has
+// work, so one that waits delays no other. Its methods never wait, and any goroutine may call them.
 type Loop struct {
 	// Immutable after construction; both are required.
 	Go func(name string, f func())
@@ -62,7 +60,7 @@ type account struct {
 	queued  map[string]bool
 	changed bool // the queue has a stream from Add
 	working bool // it has a goroutine
-	busy    bool // which works on a stream from Add
+	busy    bool // the goroutine is working on a stream from Add
 	pending map[string]Status
 	delay   time.Duration
 	timer   *time.Timer // nil unless it is set
@@ -151,7 +149,7 @@ func (l *Loop) work(name string, a *account) {
 	}
 }
 
-// record keeps a result. A stream that has just begun to disagree is tried again soon.
+// record stores a result. A stream whose state has just changed is retried soon.
 func (a *account) record(k meta.Key, r Result) {
 	old, known := a.pending[k.Stream]
 	switch {
@@ -166,7 +164,7 @@ func (a *account) record(k meta.Key, r Result) {
 	}
 }
 
-// scheduleLocked sets the timer for the streams that do not agree, unless it is set.
+// scheduleLocked sets the timer for the streams that are out of sync, unless it is set.
 func (l *Loop) scheduleLocked(name string, a *account) {
 	if len(a.pending) == 0 {
 		a.stopTimer()
@@ -208,7 +206,7 @@ func (l *Loop) IsSettled() bool {
 	return true
 }
 
-// Status returns the last result of a stream. Its State is Agreed if there is none.
+// Status returns the last result of a stream. Its State is InSync if there is none.
 func (l *Loop) Status(k meta.Key) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -218,7 +216,7 @@ func (l *Loop) Status(k meta.Key) Status {
 	return Status{}
 }
 
-// Pending returns the streams that do not agree, sorted by account and name.
+// Pending returns the streams that are out of sync, sorted by account and name.
 func (l *Loop) Pending() (list []Status) {
 	l.mu.Lock()
 	for _, a := range l.accounts {

@@ -21,13 +21,13 @@ func newLoop(t *testing.T, result func(account string) Result) *Loop {
 	return l
 }
 
-// A stream is tried less and less often, is named meanwhile, and is left alone once it agrees.
-func TestLoopBacksOffUntilAgreed(t *testing.T) {
+// A stream is retried with backoff, is reported as pending meanwhile, and is left alone once it is in sync.
+func TestLoopBacksOffUntilInSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tries atomic.Int32
-		var agreed atomic.Bool
+		var inSync atomic.Bool
 		l := newLoop(t, func(string) Result {
-			if tries.Add(1); agreed.Load() {
+			if tries.Add(1); inSync.Load() {
 				return Result{}
 			}
 			return Result{State: Failed, Why: "disk full"}
@@ -45,7 +45,7 @@ func TestLoopBacksOffUntilAgreed(t *testing.T) {
 		if p := l.Pending(); len(p) != 1 || p[0].Key != k || p[0].Why != "disk full" || !p[0].Since.Equal(began) || !l.IsSettled() {
 			t.Errorf("pending: %+v", p)
 		}
-		agreed.Store(true)
+		inSync.Store(true)
 		<-time.After(time.Hour)
 		if n := tries.Load(); n != 14 || l.Status(k).State != InSync || len(l.Pending()) != 0 {
 			t.Errorf("%d tries, pending: %+v", n, l.Pending())

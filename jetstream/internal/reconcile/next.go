@@ -28,7 +28,7 @@ type Local struct {
 	Superseded bool
 	// Remains is set if quarantined or offline data is here that is known to be deleted.
 	Remains bool
-	// Unconfirmed is set if a stream on disk is held back, since it may be left of a create that failed.
+	// Unconfirmed is set if a stream on disk is held back, since it may be left over from a failed create.
 	Unconfirmed bool
 	// Withdrawn is set if the assignment is that of a create which this server has given up.
 	Withdrawn bool
@@ -51,14 +51,15 @@ type Replica struct {
 	Group   string
 	Members []string // the servers that its group was told to have
 	Removed bool     // from its group
-	LeftOut bool     // the group has gone on without it, so its data may differ
+	LeftOut bool     // the group has continued without it, so its data may differ
 	Failed  bool     // and is due to be reopened
 	Leads   bool
 	// Leaderless is set if it has known no leader for longer than an election takes.
 	Leaderless bool
 	// PartnerRemoved is set if it is one of two voters, and the other is lost and removed from the cluster.
 	PartnerRemoved bool
-	// Of a leader: for how long it has been the only member, and the result of Difference.
+	// Alone and Difference are set on a leader: for how long it has been the only member, and the result of
+	// the function Difference.
 	Alone      time.Duration
 	Difference string
 }
@@ -68,8 +69,8 @@ type Action uint8
 
 // The actions. All but Done and Wait change something on this server or in the assignment.
 const (
-	Done               Action = iota // the assignment and the local state agree
-	Wait                             // only another server or an operator can go on
+	Done               Action = iota // the local state matches the assignment
+	Wait                             // only another server or an operator can make progress
 	LoadAccount                      // from the resolver, if there is one
 	Delete                           // the open stream and its files
 	DeleteFiles                      // of a stream that is not open
@@ -85,20 +86,20 @@ const (
 	Replace                          // quarantine the replica, and create one if it is assigned here
 	Quarantine                       // the directory of an offline stream
 	Retire                           // quarantine a stream that has a successor
-	QuarantineMigrated               // the replica of a former cluster, since another one was chosen
+	QuarantineMigrated               // a nats-server cluster's replica, since another one was chosen
 	Bootstrap                        // the group, from the unreplicated stream
 	SetMembers                       // tell the group which servers it should have
-	Complete                         // assign the replicas that are lacking to other servers
-	Dissolve                         // the group, and go on unreplicated
+	Complete                         // assign the missing replicas to other servers
+	Dissolve                         // the group, and continue unreplicated
 )
 
-// Step is what to do next. Why names what does not agree until it is done.
+// Step is what to do next. Why describes the mismatch that remains until it is done.
 type Step struct {
 	Action Action
 	Why    string
 }
 
-// dissolveDelay gives the members that were removed last time to hear of it from their group.
+// dissolveDelay gives the most recently removed members time to learn of their removal from the group.
 const dissolveDelay = 200 * time.Millisecond
 
 // Next returns the next step for a stream. want is its assignment, nil if there is none: that never
