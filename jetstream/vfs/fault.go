@@ -89,7 +89,7 @@ func (f *Faults) Calls() int {
 	return f.calls
 }
 
-func (f *Faults) ask(op Op, name string) error {
+func (f *Faults) callHook(op Op, name string) error {
 	f.mu.Lock()
 	f.calls++
 	n := f.calls
@@ -110,7 +110,7 @@ func (f *Faults) SetHook(hook func(int, Op, string) error) {
 
 // Create implements FS.
 func (f *Faults) Create(name string) (File, error) {
-	if err := f.ask(OpCreate, name); err != nil {
+	if err := f.callHook(OpCreate, name); err != nil {
 		return nil, err
 	}
 	return f.wrap(name)(f.FS.Create(name))
@@ -118,7 +118,7 @@ func (f *Faults) Create(name string) (File, error) {
 
 // Open implements FS.
 func (f *Faults) Open(name string) (File, error) {
-	if err := f.ask(OpOpen, name); err != nil {
+	if err := f.callHook(OpOpen, name); err != nil {
 		return nil, err
 	}
 	return f.wrap(name)(f.FS.Open(name))
@@ -135,7 +135,7 @@ func (f *Faults) wrap(name string) func(File, error) (File, error) {
 
 // Remove implements FS.
 func (f *Faults) Remove(name string) error {
-	if err := f.ask(OpRemove, name); err != nil {
+	if err := f.callHook(OpRemove, name); err != nil {
 		return err
 	}
 	return f.FS.Remove(name)
@@ -143,7 +143,7 @@ func (f *Faults) Remove(name string) error {
 
 // Rename implements FS.
 func (f *Faults) Rename(from, to string) error {
-	if err := f.ask(OpRename, from); err != nil {
+	if err := f.callHook(OpRename, from); err != nil {
 		return err
 	}
 	return f.FS.Rename(from, to)
@@ -151,7 +151,7 @@ func (f *Faults) Rename(from, to string) error {
 
 // List implements FS.
 func (f *Faults) List(name string) ([]string, error) {
-	if err := f.ask(OpList, name); err != nil {
+	if err := f.callHook(OpList, name); err != nil {
 		return nil, err
 	}
 	return f.FS.List(name)
@@ -159,7 +159,7 @@ func (f *Faults) List(name string) ([]string, error) {
 
 // SyncDir implements FS.
 func (f *Faults) SyncDir(name string) error {
-	if err := f.ask(OpSyncDir, name); err != nil {
+	if err := f.callHook(OpSyncDir, name); err != nil {
 		return err
 	}
 	return f.FS.SyncDir(name)
@@ -174,7 +174,7 @@ type faultFile struct {
 
 // ReadAt implements File.
 func (t *faultFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := t.f.ask(OpRead, t.name); err != nil {
+	if err := t.f.callHook(OpRead, t.name); err != nil {
 		return 0, err
 	}
 	return t.File.ReadAt(p, off)
@@ -182,7 +182,7 @@ func (t *faultFile) ReadAt(p []byte, off int64) (int, error) {
 
 // WriteAt implements File.
 func (t *faultFile) WriteAt(p []byte, off int64) (int, error) {
-	if err := t.f.ask(OpWrite, t.name); err != nil {
+	if err := t.f.callHook(OpWrite, t.name); err != nil {
 		done := len(p) / 2
 		if k := (Killed{}); errors.As(err, &k) {
 			done = min(max(0, (int(off)/pageBytes+k.Pages)*pageBytes-int(off)), len(p))
@@ -195,7 +195,7 @@ func (t *faultFile) WriteAt(p []byte, off int64) (int, error) {
 
 // Truncate implements File.
 func (t *faultFile) Truncate(size int64) error {
-	if err := t.f.ask(OpTruncate, t.name); err != nil {
+	if err := t.f.callHook(OpTruncate, t.name); err != nil {
 		return err
 	}
 	return t.File.Truncate(size)
@@ -203,7 +203,7 @@ func (t *faultFile) Truncate(size int64) error {
 
 // Sync implements File.
 func (t *faultFile) Sync() error {
-	if err := t.f.ask(OpSync, t.name); err != nil {
+	if err := t.f.callHook(OpSync, t.name); err != nil {
 		return err
 	}
 	return t.File.Sync()

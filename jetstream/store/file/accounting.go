@@ -52,7 +52,7 @@ func (s *Store) appendWithHeadersLocked(b []byte) []byte {
 	return b
 }
 
-// decodeWithHeaders reads it, if it is there.
+// decodeWithHeaders reads what appendWithHeadersLocked has written, if the checkpoint has it.
 func (s *Store) decodeWithHeaders(v *store.Varints, table []*segment) {
 	if len(v.Rest) == 0 {
 		return

@@ -20,9 +20,9 @@ const (
 	// written gets as much as it has written, and at least fillLeast.
 	fillBytes = 1 << 20
 	fillLeast = 24 << 10
-	// sealRoom is how much longer than its log a segment is at least.
-	sealRoom = 8
-	// batchSlack is room for what a batch holds besides messages.
+	// paddingBytes is the minimum number of zero bytes after the log in a segment's file.
+	paddingBytes = 8
+	// batchSlack is space for what a batch holds besides messages.
 	batchSlack = 4 << 10
 	// A tail up to smallTailBytes grows by what it needs. One that has grown to keptTailBytes for a large
 	// batch is kept for the next.
@@ -42,13 +42,13 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 		size += int64(format.MessageOverhead + len(r.Subject) + len(r.Header) + len(r.Payload))
 	}
 	if err := s.prepare(size); err != nil {
-		s.tight = s.tight || errors.Is(err, store.ErrFull)
+		s.diskFull = s.diskFull || errors.Is(err, store.ErrFull)
 		return 0, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if atomic {
-		if err := s.refuseAnyLocked(recs); err != nil {
+		if err := s.checkAtomicLocked(recs); err != nil {
 			return 0, err
 		}
 	}
@@ -63,10 +63,9 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 	return stored, s.writable()
 }
 
-// refuseAnyLocked finds out whether an atomic batch fits as a whole. Messages
-// that replace others within the batch are not set off: a batch near a limit may
-// be refused that would just fit.
-func (s *Store) refuseAnyLocked(recs []store.Record) error {
+// checkAtomicLocked checks whether an atomic batch fits as a whole. It gives no credit for messages that
+// replace others within the batch, so near a limit it may refuse a batch that would just fit.
+func (s *Store) checkAtomicLocked(recs []store.Record) error {
 	have, before := s.accountedLocked(), map[string]uint64{}
 	for i := range recs {
 		r := &recs[i]
@@ -92,8 +91,8 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// admitLocked checks one message against limits and returns its size in a file stream. Before it
-// come others of its batch on the same subject, which are not stored yet.
+// admitLocked checks one message against limits and returns its size in a file stream. before is the number
+// of earlier messages of its batch on the same subject, which are not stored yet.
 func (s *Store) admitLocked(r *store.Record, have store.Totals, before uint64) (size uint64, err error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > math.MaxUint16 {
 		return 0, store.ErrTooLarge
@@ -149,7 +148,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 	return nil
 }
 
-// addLocked puts a message of g into the state; it is the newest one.
+// addLocked adds the stream's newest message, which is in g, to the state.
 func (s *Store) addLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
 	s.subjects.Add(id, r.Seq)
@@ -192,7 +191,7 @@ func (s *Store) encodeMessage(r *store.Record) int64 {
 // SetCompress changes Options.Compress for the messages that are appended from now on.
 func (s *Store) SetCompress(on bool) { s.compress.Store(on) }
 
-// pack compresses headers and payload as one block, nil if they stay as they are.
+// pack compresses headers and payload as one block. It returns nil if they are stored uncompressed.
 func (s *Store) pack(r *store.Record) []byte {
 	if !s.compress.Load() {
 		return nil
@@ -208,14 +207,14 @@ func (s *Store) begin() {
 	}
 }
 
-// openFrame begins a small frame. The caller appends its body to what it returns
-// and hands that to closeFrame.
+// openFrame begins a small frame. The caller appends its body to what it returns and passes that to
+// closeFrame.
 func (s *Store) openFrame(k format.Kind, flags byte) []byte {
 	s.begin()
 	return s.active.codec.Begin(s.tail.buf, k, flags)
 }
 
-// closeFrame ends a frame, which is staged then.
+// closeFrame completes a frame and stages it.
 func (s *Store) closeFrame(b []byte) {
 	start := len(s.tail.buf)
 	s.tail.buf = s.active.codec.End(b, start, s.tail.off+int64(start))
@@ -243,11 +242,11 @@ func (s *Store) Skip(next uint64) error {
 // skipLocked uses up the sequences below next.
 func (s *Store) skipLocked(next uint64) {
 	s.closeFrame(binary.LittleEndian.AppendUint64(s.openFrame(format.KindSkip, 0), next))
-	s.passLocked(next)
+	s.advanceLocked(next)
 }
 
-// passLocked moves the next sequence.
-func (s *Store) passLocked(next uint64) {
+// advanceLocked advances the next sequence without logging it.
+func (s *Store) advanceLocked(next uint64) {
 	s.next = next
 	s.used = true
 	if s.totals.Messages == 0 {
@@ -256,7 +255,7 @@ func (s *Store) passLocked(next uint64) {
 }
 
 // prepare makes sure that size bytes can be staged: there is an active segment
-// with room on disk for them. It may do I/O. An error has changed nothing.
+// with space on disk for them. It may do I/O. An error has changed nothing.
 // REQUIRES: wmu.
 func (s *Store) prepare(size int64) error {
 	if err := s.writable(); err != nil {
@@ -278,11 +277,11 @@ func (s *Store) prepare(size int64) error {
 	return s.fill(size)
 }
 
-// fill writes zeros ahead of the log, so that at SyncAlways the file is always
-// longer than the log in it; one that is not has been cut. REQUIRES: wmu.
+// fill preallocates zeros after the log, so that at SyncAlways the file is always longer than the log in
+// it. A file that is not has been truncated. REQUIRES: wmu.
 func (s *Store) fill(size int64) error {
 	need := s.active.end + size
-	if s.opt.Sync != SyncAlways || need <= s.room {
+	if s.opt.Sync != SyncAlways || need <= s.allocated {
 		return nil
 	}
 	f, err := s.files.Acquire(s.active.file)
@@ -290,10 +289,10 @@ func (s *Store) fill(size int64) error {
 		return full(err)
 	}
 	defer s.files.Release(s.active.file)
-	from := max(s.room, s.active.end)
-	ahead := min(max(s.committed, s.active.end, fillLeast), fillBytes)
-	to := max(need, min(from+ahead, s.opt.SegmentBytes))
-	if s.isTight() {
+	from := max(s.allocated, s.active.end)
+	step := min(max(s.loggedTotal, s.active.end, fillLeast), fillBytes)
+	to := max(need, min(from+step, s.opt.SegmentBytes))
+	if s.isDiskFull() {
 		to = need
 	}
 	if to-from <= fillBytes {
@@ -304,12 +303,11 @@ func (s *Store) fill(size int64) error {
 	if err != nil {
 		return full(err)
 	}
-	s.room = to
+	s.allocated = to
 	return nil
 }
 
-// full turns the error of a full disk, and of whatever else the system has run out
-// of, into ErrFull.
+// full wraps ErrFull around the error of a full disk or of another resource shortage.
 func full(err error) error {
 	if vfs.Short(err) && !errors.Is(err, store.ErrFull) {
 		return fmt.Errorf("%w: %w", store.ErrFull, err)
@@ -317,7 +315,7 @@ func full(err error) error {
 	return err
 }
 
-// trimTail forgets the older half of what is in memory of the log.
+// trimTail drops the older half of the in-memory tail of the log.
 func (s *Store) trimTail() {
 	if len(s.tail.buf) < 2*s.opt.TailBytes {
 		return
@@ -336,7 +334,7 @@ func (s *Store) trimTail() {
 	}
 }
 
-// growTail makes room in memory for size more bytes of the log. It takes large steps: append would
+// growTail makes space in memory for size more bytes of the log. It takes large steps: append would
 // copy a busy stream's tail twenty times, each time to pages that the system has yet to provide.
 func (s *Store) growTail(size int) {
 	need := len(s.tail.buf) + size

@@ -82,7 +82,7 @@ func TestFirstAppendsAlloc(t *testing.T) {
 	}
 }
 
-// TestReadAllocs: reading a message into a record that has room allocates
+// TestReadAllocs: reading a message into a record that has space allocates
 // nothing, from memory, from disk and through a filter.
 func TestReadAllocs(t *testing.T) {
 	s := openBench(t, Options{Sync: SyncInterval, TailBytes: 4096})

@@ -1,5 +1,3 @@
-// Package cache keeps open the files that a stream reads, and its index pages in memory, as long as
-// they are used: a bounded number of each.
 package file
 
 import (
@@ -15,7 +13,7 @@ import (
 // are open only while they are all being read.
 const maxOpenFiles = 64
 
-// fileCache opens the files of a folder when they are read and closes those idle for longest.
+// fileCache opens the files of a directory on demand, and closes those that have been idle longest.
 type fileCache struct {
 	fs  vfs.FS
 	dir string
@@ -26,14 +24,14 @@ type fileCache struct {
 	hand int
 }
 
-// newFileCache returns those of a folder.
+// newFileCache returns a cache for the files in dir.
 func newFileCache(fs vfs.FS, dir string) *fileCache { return &fileCache{fs: fs, dir: dir} }
 
 // cachedFile is one file that may or may not be open.
 type cachedFile struct {
 	Name string // immutable after construction
 
-	// Guarded by Files.mu.
+	// Guarded by fileCache.mu.
 	file    vfs.File
 	readers int
 	used    bool
@@ -71,8 +69,7 @@ func (p *fileCache) adoptLocked(h *cachedFile, f vfs.File) {
 	p.open = append(p.open, h)
 }
 
-// evictLocked closes one idle file: the next that was not used since the hand
-// passed it last.
+// evictLocked closes one idle file: the next that was not used since the clock hand last passed it.
 func (p *fileCache) evictLocked() {
 	for range 2 * len(p.open) {
 		p.hand = (p.hand + 1) % len(p.open)
@@ -97,7 +94,7 @@ func (p *fileCache) closeLocked(h *cachedFile) {
 	}
 }
 
-// Release ends what Acquire has begun.
+// Release drops the reference that Acquire has taken.
 func (p *fileCache) Release(h *cachedFile) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,7 +135,7 @@ func (p *fileCache) ReadAt(h *cachedFile, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Tidy closes the files that nobody has read since the last look.
+// Tidy closes the files that nobody has read since the last call.
 func (p *fileCache) Tidy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,11 +11,11 @@ import (
 // one that has been evicted.
 type pageCache struct {
 	mu    sync.Mutex
-	limit int // of slots, which are made when they are needed: most stores of a server rest
+	limit int // of slots, which are made when they are needed: most stores of a server are idle
 	slots []pageSlot
 	where map[pageKey]int
 	hand  int
-	// wanted is set when a page is asked for, until the next look of tidy.
+	// wanted is set when a page is requested, and cleared by Tidy.
 	wanted bool
 }
 
@@ -49,7 +49,7 @@ func (c *pageCache) Get(k pageKey) []byte {
 	return c.slots[i].data
 }
 
-// Put keeps a page, which nobody changes any more.
+// Put caches a page, which must not be modified afterwards.
 func (c *pageCache) Put(k pageKey, data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +79,7 @@ func (c *pageCache) Drop() {
 	c.slots, c.hand = nil, 0
 }
 
-// Tidy forgets all pages if none was wanted since the last look.
+// Tidy drops all pages if none was requested since the last call.
 func (c *pageCache) Tidy() {
 	c.mu.Lock()
 	wanted := c.wanted

@@ -20,16 +20,16 @@ type CheckReport struct {
 	Bytes    int64
 	// Torn is the unfinished batch at the end: normal after a crash.
 	Torn *Torn
-	// Problems cost messages or need Repair.
+	// Problems have lost messages or need Repair.
 	Problems []Damage
-	// Notes cost nothing: indexes and checkpoints are rebuilt by opening.
+	// Notes are harmless: Open rebuilds indexes and checkpoints.
 	Notes []string
 }
 
-// Healthy reports whether nothing is wrong that needs somebody to look.
+// Healthy reports whether nothing needs an operator's attention.
 func (r *CheckReport) Healthy() bool { return len(r.Problems) == 0 }
 
-// Progress is called with how far a check or a repair is, in bytes. It may be nil.
+// Progress is called with the progress of a check or a repair, in bytes. It may be nil.
 type Progress func(done, total int64)
 
 // Check reads every byte of a stream that is not open, and changes nothing. Only
@@ -142,7 +142,7 @@ func (c *checker) segment(i int, g *segment) error {
 	return nil
 }
 
-// frames counts the messages of a segment and returns what its damaged parts held.
+// frames counts the messages of a segment and reports what its damaged parts held.
 func (c *checker) frames(g *segment, b []byte, sc *format.Scanned, name string) {
 	var m store.Record
 	last := g.base - 1
@@ -240,16 +240,15 @@ func (readOnly) Rename(string, string) error { return errReadOnly }
 // RepairReport is what Repair has done.
 type RepairReport struct {
 	Recovery Recovery
-	// Lost are the sequences that cannot be read any more; they are on record
-	// in the stream now.
+	// Lost are the sequences that cannot be read. The stream has recorded them as lost.
 	Lost store.Lost
 	// Kept are the damaged files, which stay beside the stream as lost-*.
 	Kept []string
 }
 
-// Repair mends a stream that is not open: it opens it from the log alone, puts
-// what is lost on record, rewrites damaged segments without their damaged parts
-// and keeps the originals under another name. [midge store repair]
+// Repair repairs a stream that is not open: it recovers it from the log alone, records what is lost,
+// rewrites damaged segments without their damaged parts and keeps the originals under another name.
+// [midge store repair]
 func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}
@@ -264,7 +263,7 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	report := &RepairReport{Recovery: s.Recovery()}
 	total := int64(len(s.segs))
 	for i, g := range slices.Clone(s.segs) {
-		if err := s.mend(g); err != nil {
+		if err := s.rewriteDamaged(g); err != nil {
 			return nil, errors.Join(fmt.Errorf("repair segment %d: %w", g.id, err), s.Close())
 		}
 		progress(int64(i+1), total)

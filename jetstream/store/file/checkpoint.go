@@ -14,10 +14,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The checkpoint says what the log up to a position amounts
-// to, so that opening reads only what is behind it. It is replaced whole, by a
-// rename, and it is never the only place where something is kept: damaged, it
-// costs a scan of the log.
+// The checkpoint holds the state as of a position in the log, so that Open replays only what follows it. It
+// is replaced atomically by a rename, and holds nothing that the log does not: a damaged one only costs a
+// scan of the log.
 //
 // Its body is uvarints, signed ones zigzag:
 //
@@ -31,8 +30,8 @@ import (
 //	missed:    n, (length, name, sequence)...
 //	optional:  for each segment, its messages with headers (accounting.go)
 
-// encodeCheckpointLocked writes down the whole state, behind room for the head.
-// REQUIRES: wmu and mu, nothing staged, no active segment.
+// encodeCheckpointLocked encodes the whole state, leaving space for the header in front. REQUIRES: wmu and
+// mu, nothing staged, no active segment.
 func (s *Store) encodeCheckpointLocked() []byte {
 	u, v := binary.AppendUvarint, binary.AppendVarint
 	b := make([]byte, format.CheckpointHead, format.CheckpointOverhead+256+len(s.segs)*96+s.subjects.Len()*40)
@@ -54,7 +53,7 @@ func (s *Store) encodeCheckpointLocked() []byte {
 			g.live, uint64(g.liveBytes), g.msgBytes} {
 			b = u(b, x)
 		}
-		b = u(v(v(b, g.firstTime), g.lastTime), bit(g.kept))
+		b = u(v(v(b, g.firstTime), g.lastTime), bit(g.damaged))
 		b = u(b, uint64(len(g.dead)))
 		for _, w := range g.dead {
 			b = binary.LittleEndian.AppendUint64(b, w)
@@ -99,47 +98,47 @@ func bit(v bool) uint64 {
 }
 
 // endLocked returns where the log ends when everything is sealed.
-func (s *Store) endLocked() position64 {
+func (s *Store) endLocked() logPosition {
 	if n := len(s.segs); n > 0 {
 		g := s.segs[n-1]
-		return position64{g.head.Last, g.end}
+		return logPosition{g.head.Last, g.end}
 	}
 	if n := len(s.trash); n > 0 {
 		g := s.trash[n-1]
-		return position64{g.head.Last, g.end}
+		return logPosition{g.head.Last, g.end}
 	}
 	return s.checkpoint
 }
 
 // sealCheckpoint returns the checkpoint, where the log ends, and how many segments are in the trash.
-func (s *Store) sealCheckpoint() (b []byte, at position64, trash int, err error) {
+func (s *Store) sealCheckpoint() (b []byte, at logPosition, trash int, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	b, err = format.SealCheckpoint(s.encodeCheckpointLocked(), s.stream, s.opt.Cipher, s.opt.Key)
 	return b, s.endLocked(), len(s.trash), err
 }
 
-// writeCheckpoint puts the state on disk and gives up the files that only the
-// old checkpoint needed. REQUIRES: wmu, nothing staged, no active segment.
+// writeCheckpoint writes the state to disk and removes the files that only the old checkpoint needed.
+// REQUIRES: wmu, nothing staged, no active segment.
 func (s *Store) writeCheckpoint() error {
 	b, at, trash, err := s.sealCheckpoint()
 	if err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
 	if err := metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
-		s.tight = s.tight || trash > 0 && vfs.NoRoom(err)
+		s.diskFull = s.diskFull || trash > 0 && vfs.NoRoom(err)
 		return fmt.Errorf("checkpoint: %w", full(err))
 	}
-	s.tight = false
+	s.diskFull = false
 	s.mu.Lock()
-	s.checkpoint, s.behind = at, 0
+	s.checkpoint, s.sinceCheckpoint = at, 0
 	s.mu.Unlock()
 	s.emptyTrash(trash)
 	return nil
 }
 
-// readCheckpoint fills the state from the checkpoint and the segments that the
-// recovery has found. On an error the state is in pieces.
+// readCheckpoint fills the state from the checkpoint and the segments that the recovery has found. On an
+// error the state is left partly filled.
 func (s *Store) readCheckpoint(r *recoverer) error {
 	h := &cachedFile{Name: format.CheckpointName}
 	f, err := s.files.Acquire(h)
@@ -176,7 +175,7 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 }
 
 func (s *Store) decodeTotals(v *store.Varints) {
-	s.checkpoint = position64{v.Uint(), int64(v.Uint())}
+	s.checkpoint = logPosition{v.Uint(), int64(v.Uint())}
 	s.next, s.floor, s.lastTime, s.applied = v.Uint(), v.Uint(), v.Int(), v.Uint()
 	s.totals = store.Totals{Messages: v.Uint(), Bytes: v.Uint()}
 	s.used, s.ageFrom, s.snapshotAt = v.Uint() == 1, v.Uint(), v.Uint()
@@ -193,7 +192,7 @@ func decodeSegments(v *store.Varints) (table []*segment) {
 		g.id, g.head.Last, g.head.Generation, g.base = v.Uint(), v.Uint(), uint32(v.Uint()), v.Uint()
 		g.lastSeq = g.base + v.Uint() - 1
 		g.end, g.live, g.liveBytes, g.msgBytes = int64(v.Uint()), v.Uint(), int64(v.Uint()), v.Uint()
-		g.firstTime, g.lastTime, g.kept = v.Int(), v.Int(), v.Uint() == 1
+		g.firstTime, g.lastTime, g.damaged = v.Int(), v.Int(), v.Uint() == 1
 		n := v.Count(8)
 		words := v.Bytes(8 * n)
 		if v.Bad {
@@ -257,7 +256,7 @@ func (r *recoverer) attach(table []*segment) error {
 		}
 		g := r.covering(t.id)
 		if g == nil && s.opt.Replicated && t.live > 0 {
-			r.standIn(t)
+			r.createPlaceholder(t)
 			g = t
 		}
 		if g == nil {
@@ -267,14 +266,14 @@ func (r *recoverer) attach(table []*segment) error {
 		}
 		known[g.id] = true
 		if n := len(s.segs); n > 0 && s.segs[n-1] == g {
-			mergeFacts(g, t)
+			mergeSegment(g, t)
 			continue
 		}
 		if g.base != t.base {
 			return format.ErrCheckpoint
 		}
 		g.lastSeq, g.live, g.liveBytes, g.msgBytes, g.withHeaders = t.lastSeq, t.live, t.liveBytes, t.msgBytes, t.withHeaders
-		g.firstTime, g.lastTime, g.kept, g.dead = t.firstTime, t.lastTime, t.kept, t.dead
+		g.firstTime, g.lastTime, g.damaged, g.dead = t.firstTime, t.lastTime, t.damaged, t.dead
 		if g.head.Generation == t.head.Generation {
 			g.end = t.end
 		}
@@ -303,7 +302,7 @@ func (r *recoverer) attach(table []*segment) error {
 		if err := s.reindexLocked(g); err != nil {
 			return err
 		}
-		if s.opt.Replicated && s.shortLocked(g) { // so the log ends there, and others give the rest
+		if s.opt.Replicated && s.lacksMessagesLocked(g) { // the log ends there, and other replicas send the rest
 			return fmt.Errorf("%w: segment %d and its index are damaged", format.ErrCheckpoint, g.id)
 		}
 		r.rebuilt = append(r.rebuilt, g)
@@ -327,7 +326,7 @@ func (r *recoverer) covering(id uint64) *segment {
 	return nil
 }
 
-// after returns the first sequence behind a segment.
+// after returns the first sequence after a segment.
 func (r *recoverer) after(g *segment) uint64 {
 	if i := slices.Index(r.order, g); i+1 < len(r.order) {
 		return r.order[i+1].base
@@ -335,9 +334,9 @@ func (r *recoverer) after(g *segment) uint64 {
 	return r.s.next
 }
 
-// mergeFacts adds what the checkpoint knows of a segment that has been merged
+// mergeSegment adds what the checkpoint knows of a segment that has been merged
 // into g.
-func mergeFacts(g, t *segment) {
+func mergeSegment(g, t *segment) {
 	g.lastSeq = max(g.lastSeq, t.lastSeq)
 	g.addTotals(t)
 	for i, w := range t.dead {

@@ -20,16 +20,16 @@ const asyncBytes = 1 << 20
 
 // Commit implements store.Stream.
 //
-// Errors: ErrFull has undone everything staged since the last Commit; the
-// stream goes on. After any other error it is read only. [J-70]
+// ErrFull means that everything staged since the last Commit was undone, and the stream stays usable. After
+// any other error it is read only. [J-70]
 func (s *Store) Commit(applied uint64) error { return s.CommitAt(applied, s.opt.Sync) }
 
-// CommitAt is Commit at another level than the store's. What is not synced has to be allowed by that of
-// the store, too: after a loss of power it says what may be missing.
+// CommitAt is Commit at another sync level than the store's. The store's own level must allow unsynced data
+// too, because recovery uses it to decide what a power loss may have dropped.
 func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	err := s.short()
+	err := s.shortage()
 	if err == nil {
 		err = s.spoiled
 	}
@@ -42,8 +42,8 @@ func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	return s.commit(applied, level)
 }
 
-// Quick implements store.Stream: what is only written waits for nobody, unless
-// a segment has to be started or something else is at work.
+// Quick implements store.Stream. A commit without a sync does not block, unless it has to start a segment
+// or another goroutine holds wmu.
 func (s *Store) Quick() bool {
 	if s.opt.Sync == SyncAlways || !s.wmu.TryLock() {
 		return false
@@ -54,7 +54,7 @@ func (s *Store) Quick() bool {
 
 // commit ends the batch and makes it as durable as the level says.
 func (s *Store) commit(applied uint64, level SyncLevel) error {
-	if len(s.ahead) > 0 {
+	if len(s.uncommitted) > 0 {
 		return store.ErrUncommitted
 	}
 	if !s.batch.dirty {
@@ -82,9 +82,9 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	if level == SyncAsync && s.active.end-s.written < asyncBytes && len(s.batch.erase) == 0 {
 		return nil
 	}
-	// What was staged since prepare may have used up the room behind the log, and
+	// What was staged since prepare may have used up the space behind the log, and
 	// without any the file would look as if it had been cut.
-	err := s.noteShortage(s.fill(sealRoom))
+	err := s.noteShortage(s.fill(paddingBytes))
 	if errors.Is(err, store.ErrFull) {
 		return s.undo(err)
 	} else if err != nil {
@@ -95,7 +95,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	}
 	if level == SyncAlways || len(s.batch.erase) > 0 {
 		if err := s.sync(); errors.Is(err, store.ErrFull) {
-			return s.takeBack(err, from)
+			return s.undoWrite(err, from)
 		} else if err != nil {
 			return err
 		}
@@ -126,14 +126,14 @@ func (s *Store) finishBatchLocked(applied uint64) {
 	c := format.Commit{Start: uint32(s.batch.start), Applied: applied, Next: s.next, Floor: s.floor, Time: s.lastTime}
 	s.closeFrame(format.AppendCommit(s.openFrame(format.KindCommit, 0), &c))
 	s.logged += s.active.end - s.batch.start
-	s.behind += s.active.end - s.batch.start
-	s.committed += s.active.end - s.batch.start
+	s.sinceCheckpoint += s.active.end - s.batch.start
+	s.loggedTotal += s.active.end - s.batch.start
 	s.applied = applied
 	s.batch.dirty = false
 }
 
-// flush writes what has been committed, in one piece. What is staged and not
-// committed, or not agreed on, stays in memory. REQUIRES: wmu.
+// flush writes what has been committed, in one piece. What is staged and not committed, here or by Raft,
+// stays in memory. REQUIRES: wmu.
 func (s *Store) flush() error {
 	if s.active == nil {
 		return nil
@@ -142,8 +142,8 @@ func (s *Store) flush() error {
 	if s.batch.dirty {
 		end = s.batch.start
 	}
-	if len(s.ahead) > 0 {
-		end = s.ahead[0].start
+	if len(s.uncommitted) > 0 {
+		end = s.uncommitted[0].start
 	}
 	if s.written >= end {
 		return nil
@@ -168,21 +168,20 @@ func (s *Store) writeActive(end int64) error {
 	return err
 }
 
-// undo goes back to what is on disk after it has turned out to be full: nothing
-// of the batch was acknowledged, and the next one starts a new segment behind
-// what was half written. Where that cannot be read for want of descriptors, the next
-// commit tries again. REQUIRES: wmu.
+// undo reloads the state from disk after the disk has turned out to be full. Nothing of the batch was
+// acknowledged, and the next one starts a new segment after the partial write. If the reload fails for lack
+// of file descriptors, the next commit retries it. REQUIRES: wmu.
 func (s *Store) undo(cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.undone.Add(1)
 	before, limits := s.state, s.limits
-	s.leaveBehind()
+	s.noteUnsynced()
 	s.retireAll()
 	if err := s.reloadLocked(true); vfs.Short(err) {
 		s.retireAll()
 		s.state = before
-		s.written, s.synced = 0, 0 // what was left behind is noted
+		s.written, s.synced = 0, 0 // noteUnsynced has recorded the unsynced part
 		s.broken.Store(&err)
 		return full(cause)
 	} else if err != nil {
@@ -192,8 +191,8 @@ func (s *Store) undo(cause error) error {
 	return full(cause)
 }
 
-// fail makes the stream read only. Its error is never ErrFull or a shortage, even if one has led
-// to it: those tell the caller that the batch is undone, and that the stream goes on.
+// fail makes the stream read only. Its error is never ErrFull or a shortage, even if one has led to it:
+// those tell the caller that the batch is undone, and that the stream stays usable.
 func (s *Store) fail(err error) error {
 	if errors.Is(err, store.ErrFull) || vfs.Short(err) {
 		err = errors.New(err.Error())
@@ -209,7 +208,7 @@ func (s *Store) sync() error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	err := s.catchUp()
+	err := s.syncEarlier()
 	if err == nil && s.active != nil && s.synced < s.written {
 		err = s.syncActive()
 		s.stale = err != nil
@@ -233,8 +232,8 @@ func (s *Store) emptyTrash(n int) {
 	for ; n > 0; n-- {
 		g := s.trash[0]
 		var err error
-		if g.kept {
-			err = s.setAside(g.id)
+		if g.damaged {
+			err = s.quarantine(g.id)
 		} else {
 			err = s.opt.FS.Remove(s.path(format.SegmentName(g.id)))
 		}
@@ -284,9 +283,9 @@ func (s *Store) eraseStagedLocked() {
 	})
 }
 
-// eraseNow blanks messages whose removal is durable: each frame becomes a void
-// one of the same size, so that nothing around it is disturbed. What cannot be blanked
-// for want of room or descriptors is when the next batch is. [J-14: erase]
+// eraseNow blanks messages whose removal is durable: each frame becomes a void one of the same size, so
+// that nothing around it is disturbed. An erasure that fails for lack of space or descriptors is retried
+// with the next batch. [J-14: erase]
 func (s *Store) eraseNow() error {
 	for len(s.batch.erase) > 0 {
 		e := &s.batch.erase[0]
@@ -302,12 +301,12 @@ func (s *Store) eraseNow() error {
 	return nil
 }
 
-// finishErasures blanks the messages whose erasure recovery has replayed. It comes before any
-// checkpoint, since the next recovery needs those frames if this one is interrupted too. Where the
-// log could not be synced, the next batch does it.
+// finishErasures blanks the messages whose erasure recovery has replayed. It runs before any checkpoint,
+// since the next recovery needs those frames if this one is interrupted too. Where the log could not be
+// synced, the next batch does it.
 func (s *Store) finishErasures() error {
 	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
-	if len(s.behindhand) > 0 {
+	if len(s.unsyncedParts) > 0 {
 		return nil
 	}
 	return s.eraseNow()

@@ -21,19 +21,19 @@ const defaultBudget = 16 << 20
 
 // Maintain implements store.Stream.
 //
-// A compaction may only leave out what the checkpoint on disk already knows to
-// be removed, since a recovery from there looks at every message that is removed
-// behind it. So the plan is made together with a checkpoint.
+// A compaction may drop only messages that the checkpoint on disk knows to be removed, since recovery reads
+// every message whose removal is logged after the checkpoint. So the plan is made together with a
+// checkpoint.
 func (s *Store) Maintain(budget int64) (bool, error) {
-	s.maintains.Lock()
-	defer s.maintains.Unlock()
+	s.maintainMu.Lock()
+	defer s.maintainMu.Unlock()
 	if budget <= 0 {
 		budget = defaultBudget
 	}
 	s.tidy()
-	if s.rounds++; s.rounds%healRounds == 0 {
+	if s.rounds++; s.rounds%repairRounds == 0 {
 		s.mu.Lock()
-		s.healed = 0
+		s.lastRepaired = 0
 		s.mu.Unlock()
 	}
 	run, err := s.planMaintenance(budget)
@@ -54,19 +54,19 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 	return true, nil
 }
 
-// compactee is one segment to compact, with the removals that the checkpoint
+// compactionInput is one segment to compact, with the removals that the checkpoint
 // knows.
-type compactee struct {
+type compactionInput struct {
 	seg    *segment
 	dead   []uint64
 	erased int
 	floor  uint64
-	heal   bool // with what other copies have
+	repair bool // fetch damaged messages from other replicas
 }
 
-// planMaintenance writes a checkpoint if it is due, or if there is something to
-// compact, and says what. It returns ErrAhead if that has to wait for the writer.
-func (s *Store) planMaintenance(budget int64) ([]compactee, error) {
+// planMaintenance writes a checkpoint if one is due or if there is something to compact, and returns the
+// segments to compact. It returns ErrUncommitted if it has to wait for the writer.
+func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if s.closed || s.failed != nil || s.broken.Load() != nil || s.spoiled != nil {
@@ -78,15 +78,15 @@ func (s *Store) planMaintenance(budget int64) ([]compactee, error) {
 	for _, g := range s.trash {
 		waste += g.end
 	}
-	due := s.behind >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8 || s.tight || len(run) > 0 || s.isTight() && s.hasGarbageLocked()
+	due := s.sinceCheckpoint >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8 || s.diskFull || len(run) > 0 || s.isDiskFull() && s.hasGarbageLocked()
 	s.mu.RUnlock()
 	if !due {
 		return nil, nil
 	}
-	// The checkpoint has changes of consumers that are not committed yet, which does no harm
-	// unless they may be taken back. A stream of its own does not wait for a moment without
-	// any: busy consumers leave none.
-	if s.batch.dirty || len(s.ahead) > 0 || s.opt.Replicated && len(s.changed) > 0 {
+	// The checkpoint includes consumer changes that are not committed yet, which is harmless unless they
+	// can be rolled back. An unreplicated stream does not wait for a moment without any, since busy
+	// consumers leave none.
+	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changed) > 0 {
 		return nil, store.ErrUncommitted
 	}
 	if err := s.seal(); err != nil {
@@ -97,15 +97,15 @@ func (s *Store) planMaintenance(budget int64) ([]compactee, error) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	var plan []compactee
+	var plan []compactionInput
 	for _, g := range s.chooseRunLocked(budget) {
-		plan = append(plan, compactee{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor, heal: g.kept})
+		plan = append(plan, compactionInput{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor, repair: g.damaged})
 	}
 	return plan, nil
 }
 
-// chooseRunLocked finds neighbours worth rewriting as one segment: half of them
-// is garbage, or they are small. What is damaged is not touched, unless other copies heal it.
+// chooseRunLocked finds adjacent segments worth rewriting as one: they are half garbage, or small. It
+// leaves damaged segments alone, unless other replicas can repair them.
 func (s *Store) chooseRunLocked(budget int64) []*segment {
 	if g := s.chooseDamagedLocked(); g != nil {
 		return []*segment{g}
@@ -121,7 +121,7 @@ func (s *Store) chooseRunLocked(budget int64) []*segment {
 		for ; j < len(s.segs); j++ {
 			g := s.segs[j]
 			garbage, n := worth(g)
-			if g == s.active || g.kept || g.idx == nil && len(g.ents) > 0 || 2*garbage < n && n > s.opt.SegmentBytes/4 {
+			if g == s.active || g.damaged || g.idx == nil && len(g.ents) > 0 || 2*garbage < n && n > s.opt.SegmentBytes/4 {
 				break
 			}
 			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
@@ -156,17 +156,17 @@ type compaction struct {
 	last  format.Commit
 	found bool
 	older bool // there are older segments
-	// mending: damaged parts are left out rather than left alone.
-	mending bool
-	healing
+	// repairing is set if damaged parts are dropped instead of ending the compaction.
+	repairing bool
+	repairState
 }
 
-// compact rewrites a run of segments as one. Everything is done aside; the new
-// file takes the name of the first one in one step. REQUIRES: maintains.
-func (s *Store) compact(run []compactee) error {
+// compact rewrites a run of segments as one. It writes a temporary file, which atomically takes the name of
+// the first segment. REQUIRES: maintainMu.
+func (s *Store) compact(run []compactionInput) error {
 	c, err := s.newCompaction(run)
-	if err == nil && run[0].heal {
-		err = c.beginHealing(&run[0])
+	if err == nil && run[0].repair {
+		err = c.beginRepair(&run[0])
 	}
 	if err != nil {
 		return err
@@ -177,17 +177,17 @@ func (s *Store) compact(run []compactee) error {
 			return err
 		}
 		if damaged {
-			// Found just now: from here on it is kept, and reads of what it
-			// has lost say so.
+			// The damage is new: mark the segment, so that it is kept and reads of its lost messages report
+			// them.
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if e.seg.kept = true; s.opt.Replicated {
+			if e.seg.damaged = true; s.opt.Replicated {
 				return nil
 			}
 			return s.reindexLocked(e.seg)
 		}
 	}
-	if ok, err := c.hasHealed(run[0].seg); !ok {
+	if ok, err := c.hasRepaired(run[0].seg); !ok {
 		return err
 	}
 	c.finish()
@@ -199,12 +199,12 @@ func (s *Store) compact(run []compactee) error {
 	return c.swap(run, tmp)
 }
 
-func (s *Store) newCompaction(run []compactee) (*compaction, error) {
+func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
 	first, last := run[0].seg, run[len(run)-1].seg
 	h := format.Header{
 		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: first.head.Stream, ID: first.id, Last: last.head.Last, Base: first.base,
 		Previous: first.head.Previous, PreviousEnd: first.head.PreviousEnd, Created: time.Now().UnixNano(),
-		Boot: s.opt.FS.Boot(), Room: s.opt.SegmentBytes,
+		Boot: s.opt.FS.Boot(), SegmentBytes: s.opt.SegmentBytes,
 	}
 	for _, e := range run {
 		h.Generation = max(h.Generation, e.seg.head.Generation+1)
@@ -221,7 +221,7 @@ func (s *Store) newCompaction(run []compactee) (*compaction, error) {
 }
 
 // copySegment copies what is still needed of one segment.
-func (c *compaction) copySegment(e compactee) (damaged bool, err error) {
+func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	s := c.s
 	b := make([]byte, e.seg.end-format.DataStart)
 	n, err := s.files.ReadAt(e.seg.file, b, format.DataStart)
@@ -229,10 +229,10 @@ func (c *compaction) copySegment(e compactee) (damaged bool, err error) {
 		return false, err
 	}
 	sc := e.seg.codec.Scan(b, format.DataStart)
-	if !c.mending && (n < len(b) || len(sc.Damage) > 0 || sc.Rest.Size > 0) {
+	if !c.repairing && (n < len(b) || len(sc.Damage) > 0 || sc.Rest.Size > 0) {
 		return true, nil
 	}
-	if e.heal && len(sc.Damage)+int(sc.Rest.Size)+len(b)-n > 0 {
+	if e.repair && len(sc.Damage)+int(sc.Rest.Size)+len(b)-n > 0 {
 		c.frame(format.KindLost, 0, nil) // see endAtDamage
 	}
 	s.mu.RLock()
@@ -248,25 +248,24 @@ func (c *compaction) copySegment(e compactee) (damaged bool, err error) {
 			if seq, ok = format.MessageSeq(frame); ok && (seq < e.floor || dead.isDead(seq)) {
 				continue
 			}
-			ok = ok && c.fillUp(e.seg, seq) && c.copyMessage(e.seg, frame, fr.Off)
+			ok = ok && c.fetchMissing(e.seg, seq) && c.copyMessage(e.seg, frame, fr.Off)
 		case format.KindVoid:
 			var v format.Void
 			if v, ok = format.ParseVoid(frame.Body()); ok && v.Seq >= e.floor && !dead.isDead(v.Seq) {
-				ok = c.fillUp(e.seg, v.Seq) && c.copyVoid(e.seg, &v)
+				ok = c.fetchMissing(e.seg, v.Seq) && c.copyVoid(e.seg, &v)
 			}
 		default:
 			ok = c.copyFrame(e, frame, fr.Off, snapshotAt)
 		}
-		if !ok && !c.mending {
+		if !ok && !c.repairing {
 			return true, nil
 		}
 	}
-	c.fillUp(e.seg, math.MaxUint64)
+	c.fetchMissing(e.seg, math.MaxUint64)
 	return false, nil
 }
 
-// copyMessage writes one message anew: compressed and encrypted as the options
-// say now.
+// copyMessage re-encodes one message with the current options for compression and encryption.
 func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) bool {
 	b := c.rec.Bytes(len(frame))
 	copy(b, frame)
@@ -277,8 +276,8 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 	return true
 }
 
-// copyVoid keeps the place of an erased message that still counts: where damage has ended the log
-// before its removal, that comes again, and takes it out of the totals.
+// copyVoid keeps the position of an erased message that still counts. If damage has ended the log before
+// its removal, the removal is applied again and takes it out of the totals.
 func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
 	if v.Seq < c.g.base {
 		return false
@@ -307,7 +306,7 @@ func (c *compaction) writeMessage(packed []byte) {
 	c.note(r.Seq, r.Subject, at, store.FileMsgBytes(len(r.Subject), len(r.Header), len(r.Payload)))
 }
 
-// note remembers where a message is, and what it counts for.
+// note records the position and the accounted size of a message.
 func (c *compaction) note(seq uint64, subject []byte, at int64, size uint64) {
 	c.ents = append(c.ents, format.MakePosition(uint32(seq-c.g.base), at))
 	c.names = append(c.names, subject...)
@@ -319,7 +318,7 @@ func (c *compaction) note(seq uint64, subject []byte, at int64, size uint64) {
 }
 
 // copyFrame copies a frame that is not a message, if it is still needed.
-func (c *compaction) copyFrame(e compactee, frame format.Frame, off int64, snapshotAt uint64) bool {
+func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64, snapshotAt uint64) bool {
 	k := frame.Kind()
 	b, ok := e.seg.codec.Open(frame, off)
 	if !ok {
@@ -381,7 +380,7 @@ func (c *compaction) finish() {
 
 // swap puts the new segment in the place of the old ones, unless they have
 // changed in a way that the new one does not know.
-func (c *compaction) swap(run []compactee, tmp string) error {
+func (c *compaction) swap(run []compactionInput, tmp string) error {
 	s := c.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -390,7 +389,7 @@ func (c *compaction) swap(run []compactee, tmp string) error {
 	at := slices.Index(s.segs, run[0].seg)
 	ok := at >= 0 && at+len(run) <= len(s.segs) && !s.closed && s.failed == nil
 	for i := 0; ok && i < len(run); i++ {
-		ok = s.segs[at+i] == run[i].seg && run[i].seg.erased == run[i].erased && (c.mending || !run[i].seg.kept)
+		ok = s.segs[at+i] == run[i].seg && run[i].seg.erased == run[i].erased && (c.repairing || !run[i].seg.damaged)
 	}
 	if !ok {
 		return s.opt.FS.Remove(s.path(tmp)) // dropped, erased or lost meanwhile: next time
@@ -402,7 +401,7 @@ func (c *compaction) swap(run []compactee, tmp string) error {
 	err := s.opt.FS.SyncDir(s.opt.Dir)
 	s.replaced(run)
 	c.inherit(run)
-	c.finishHealingLocked()
+	c.finishRepairLocked()
 	s.segs = slices.Replace(s.segs, at, at+len(run), c.g)
 	for i, e := range run {
 		if i > 0 && err == nil {
@@ -412,7 +411,7 @@ func (c *compaction) swap(run []compactee, tmp string) error {
 		s.retire(e.seg)
 	}
 	s.indexLocked(c.g)
-	if c.mending && !c.g.kept && s.miscounted {
+	if c.repairing && !c.g.damaged && s.miscounted {
 		s.miscounted = false
 		s.recountLocked()
 	}
@@ -420,13 +419,13 @@ func (c *compaction) swap(run []compactee, tmp string) error {
 }
 
 // inherit computes what is known of the new segment from the old ones.
-func (c *compaction) inherit(run []compactee) {
+func (c *compaction) inherit(run []compactionInput) {
 	g := c.g
 	for _, e := range run {
 		g.addTotals(e.seg)
 	}
 	g.overhead = g.end - format.DataStart - g.liveBytes
-	// Every sequence is dead that is not in the file or was removed meanwhile.
+	// A sequence is dead if it is not in the file, or was removed meanwhile.
 	g.setAllDead()
 	g.ents = c.ents
 	name, k := 0, 0

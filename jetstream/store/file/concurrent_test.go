@@ -98,7 +98,7 @@ func TestReadersDuringEverything(t *testing.T) {
 
 // A reader has looked a message up when a purge removes its file. That the file is
 // gone is no fault of the disk: the reader looks again, and learns of the purge.
-func TestFileGoesBeforeItIsRead(t *testing.T) {
+func TestFileRemovedBeforeItIsRead(t *testing.T) {
 	s, err := Open(Options{FS: vfs.NewMem(), Dir: "x", SegmentBytes: 8192, TailBytes: 2048, CheckpointBytes: 30000})
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestFileGoesBeforeItIsRead(t *testing.T) {
 		}
 	}
 	s.mu.RLock()
-	g, off, err := s.whereLocked(1)
+	g, off, err := s.findLocked(1)
 	s.mu.RUnlock()
 	if err != nil || g == s.active {
 		t.Fatalf("message 1 is not in a file of its own: %v", err)
@@ -131,7 +131,7 @@ func TestFileGoesBeforeItIsRead(t *testing.T) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("read from a file that is gone: %v", err)
 	}
-	if err := s.judge(g, 1, off, err); err != nil {
+	if err := s.readError(g, 1, off, err); err != nil {
 		t.Errorf("the reader gives up: %v", err)
 	}
 	if err := s.Load(1, &r); !errors.Is(err, store.ErrDeleted) {

@@ -15,18 +15,17 @@ const maxConsumerName = 255
 
 var errConsumerName = errors.New("consumer name must have 1 to 255 bytes")
 
-// consumer is the state of one consumer and what has become of it since the
-// last commit.
+// consumer is the state of one consumer and its changes since the last commit.
 //
-// Frames about consumers, in the bodies of which the name comes first:
+// The body of a frame about a consumer begins with its name:
 //
 //	consumer  | len 1 | name | delivered consumer seq | delivered stream seq | changes |
 //	snapshot  | len 1 | name | whole state |
 //	forget    | len 1 | name |
 //	consumers | (empty) |
 //
-// The changes are those of store.ConsumerOp, relative to the two uvarints before
-// them: if the frame before was damaged, this one still means what it says.
+// The changes are those of store.ConsumerOp, relative to the two uvarints before them: a frame can be
+// decoded even if the previous one is damaged.
 type consumer struct {
 	s     *Store
 	name  string

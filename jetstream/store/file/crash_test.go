@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// crashOptions returns small enough that a short log crosses every border.
+// crashOptions returns sizes so small that a short log crosses every boundary.
 func crashOptions(seed uint64, fs vfs.FS) Options {
 	o := Options{FS: fs, Dir: "streams/x", SegmentBytes: 4096, TailBytes: 512, CacheBytes: 1, CheckpointBytes: 12000}
 	switch seed % 5 {
@@ -81,9 +81,8 @@ func crashOnce(seed uint64) error {
 	return nil
 }
 
-// liveUntil runs random operations until the disk fails or enough were done. It
-// gives the model as of the last acknowledged commit and, if one was under way,
-// as of that.
+// liveUntil runs random operations until the disk fails or enough were done. It returns the model as of the
+// last acknowledged commit and, if one was under way, as of that.
 func liveUntil(o Options, runner *storetest.Runner, model *storetest.Model) (committed, pending *storetest.Model, err error) {
 	committed = model.Clone()
 	o.Limits = model.Limits
@@ -154,7 +153,8 @@ func TestKillAnywhere(t *testing.T) {
 	}
 }
 
-// A kill while a message is blanked that others were skipped behind is no damage: this history has one.
+// A kill during the blanking of a message that is followed by skipped sequences is not damage. This seed
+// produces one.
 func TestKilledWhileErasing(t *testing.T) {
 	if _, err := killOnce(1797771818, SyncAlways); err != nil {
 		t.Error(err)
@@ -222,9 +222,8 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 	return torn, nil
 }
 
-// A batch may say more about consumers than there was room for when it began. Its
-// file is not taken for one that was cut, which would leave out all the sequences
-// that it may have had.
+// A batch may hold more consumer changes than the space preallocated for it. Its file must not be taken for
+// a truncated one, which would skip all the sequences that it might have held.
 func TestKillAfterLongBatch(t *testing.T) {
 	disk := vfs.NewMem()
 	o := Options{FS: disk, Dir: "x", SegmentBytes: 4096}
@@ -259,7 +258,7 @@ func TestKillAfterLongBatch(t *testing.T) {
 	}
 }
 
-// recovered opens what a crash has left and says which model it is.
+// recovered opens what a crash has left and returns which model it is.
 func recovered(o Options, committed, pending *storetest.Model) (*storetest.Model, Recovery, error) {
 	s, err := Open(o)
 	if err != nil {

@@ -8,13 +8,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A loss of power takes some of what was not synced, in any order. Of a stream that has
-// copies the log of their group still has it, so the stream ends before the first part that
-// does not verify, and is given the rest again.
+// A power loss drops unsynced writes in any order. The Raft log of a replicated stream still has them, so
+// such a store ends its log before the first part that does not verify, and the rest is applied again.
 
-// endAtDamage ends the log before the first damaged part of a segment, and reports whether
-// there is one. A record of nothing lost is in the place of damage that was healed: the messages came
-// from other copies, but only a checkpoint knows what else was there.
+// endAtDamage ends the log before the first damaged part of a segment, and reports whether there is one. An
+// empty KindLost frame marks repaired damage and counts as damage here: the messages came from other
+// replicas, but only a checkpoint knows what else was there.
 func (r *recoverer) endAtDamage(g *segment, sc *format.Scanned, name string) bool {
 	for _, f := range sc.Frames {
 		if f.Kind == format.KindLost && f.Size == format.FrameOverhead {
@@ -35,35 +34,35 @@ func (r *recoverer) endAtDamage(g *segment, sc *format.Scanned, name string) boo
 		g.end = sc.Frames[n-1].End()
 	}
 	sc.Frames, sc.Damage = sc.Frames[:n], nil
-	g.kept = true // until it has been written anew
+	g.damaged = true // until it has been rewritten
 	r.report.Torn = &Torn{File: name, Offset: g.end, Bytes: end - g.end}
 	return true
 }
 
-// beginAnew ends the log before its first segment: what was in front of that is missing, and would
-// count as removed. Other copies give the whole stream.
-func (r *recoverer) beginAnew() error {
+// startOver discards the whole log, because its first segments are missing and their messages would count
+// as removed. Other replicas send the whole stream.
+func (r *recoverer) startOver() error {
 	s := r.s
 	r.damage(Damage{File: format.SegmentName(r.order[0].head.Previous), What: "segment is missing"})
 	s.retireAll()
-	s.forgetAll()
+	s.resetState()
 	r.suspect, r.hole, r.rawFloor = seqSet{}, nil, 0
-	return r.leaveOut(0)
+	return r.quarantineFrom(0)
 }
 
-// forgetAll leaves the state of a stream that was never used.
-func (s *Store) forgetAll() {
-	s.state = state{stream: s.stream, taken: s.taken, consumers: map[string]*consumer{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
+// resetState resets the state to that of a stream that was never used.
+func (s *Store) resetState() {
+	s.state = state{stream: s.stream, maxUnusableID: s.maxUnusableID, consumers: map[string]*consumer{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
 	s.subjects.Seed = s.stream
 }
 
-// leaveOut ends the log before the ith segment. The files stay, under other names.
-func (r *recoverer) leaveOut(i int) error {
+// quarantineFrom ends the log before the ith segment, and quarantines that one and all later ones.
+func (r *recoverer) quarantineFrom(i int) error {
 	s := r.s
 	for _, g := range r.order[i:] {
 		s.files.Retire(g.file)
-		s.taken = max(s.taken, g.head.Last)
-		if err := s.setAside(g.id); err != nil {
+		s.maxUnusableID = max(s.maxUnusableID, g.head.Last)
+		if err := s.quarantine(g.id); err != nil {
 			return err
 		}
 		if err := s.opt.FS.Remove(s.path(format.IndexName(g.id))); err != nil && !errors.Is(err, vfs.ErrNotExist) {

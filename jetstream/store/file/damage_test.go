@@ -237,7 +237,7 @@ func TestFileMissing(t *testing.T) {
 	})
 }
 
-// An index that has been cut is made anew, and its file does not stay open.
+// An index that has been cut is rebuilt, and its file does not stay open.
 func TestCutIndexIsClosed(t *testing.T) {
 	disk, _ := smallStore(t, Options{}, true)
 	cut := 0

@@ -48,7 +48,7 @@ func failCall(seed uint64, n int, cause error) error {
 		if errors.Is(err, store.ErrFull) {
 			// Undone, or not begun, or undone by the next commit: the stream goes on as of
 			// the last one.
-			if s.short() != nil {
+			if s.shortage() != nil {
 				if err := runner.Commit(); !errors.Is(err, store.ErrFull) {
 					return fmt.Errorf("a commit of what is half staged: %w", err)
 				}
@@ -305,9 +305,9 @@ func TestWrongKey(t *testing.T) {
 	}
 }
 
-// A full disk leaves a removed message half blanked, and has the store read its files again. The message
-// stays away when a power cut takes back that half. [J-14] [J-70]
-func TestHalfErasedMessageStaysAway(t *testing.T) {
+// A full disk leaves a removed message half blanked, and makes the store reload its files. The message
+// stays removed when a power loss undoes the partial blanking. [J-14] [J-70]
+func TestHalfErasedMessageStaysRemoved(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
 	s, err := Open(Options{FS: faults, Dir: "x"})

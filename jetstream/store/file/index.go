@@ -126,8 +126,7 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 	return x, nil
 }
 
-// indexBuilder sorts the positions of a segment by subject. It is kept for its
-// scratch space.
+// indexBuilder sorts the positions of a segment by subject. It is reused for its scratch space.
 type indexBuilder struct {
 	rowOf []uint32 // by subject ID: row+1
 	ids   []subjects.ID
@@ -192,8 +191,8 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 	}
 }
 
-// writeIndex makes the index file of a segment from what build has sorted. It does not wait for
-// the disk: what does not verify, or is of another state of the segment, is built again.
+// writeIndex makes the index file of a segment from what build has sorted. It does not sync: an index that
+// does not verify, or belongs to another state of the segment, is rebuilt.
 func (s *Store) writeIndex(g *segment, w *indexBuilder, ents []format.Position) error {
 	h := format.IndexHeader{Cipher: s.opt.Cipher, Generation: g.head.Generation, Stream: g.head.Stream, Segment: g.id, End: g.end, Base: g.base}
 	b, err := format.EncodeIndex(h, s.opt.Key, ents, w.rows, w.posts)

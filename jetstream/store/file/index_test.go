@@ -46,7 +46,7 @@ func TestNothingIsScanned(t *testing.T) {
 	}
 	segments := len(s.segs)
 	var r store.Record
-	ask := func(what string, most int, fn func() error) {
+	countReads := func(what string, most int, fn func() error) {
 		before := reads.Load()
 		if err := fn(); err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -56,7 +56,7 @@ func TestNothingIsScanned(t *testing.T) {
 		}
 	}
 	const rare = messages / every
-	ask("replay", segments+8*rare, func() error {
+	countReads("replay", segments+8*rare, func() error {
 		f, n, at := store.NewFilter("rare"), 0, uint64(0)
 		for {
 			seq, err := s.Next(f, at, &r)
@@ -73,14 +73,14 @@ func TestNothingIsScanned(t *testing.T) {
 		}
 		return nil
 	})
-	ask("last", 8, func() error { return s.LastFor("rare", 0, &r) })
-	ask("count", 0, func() error {
+	countReads("last", 8, func() error { return s.LastFor("rare", 0, &r) })
+	countReads("count", 0, func() error {
 		if n := s.NumPending(store.NewFilter("rare"), 0); n != rare {
 			return fmt.Errorf("%d messages", n)
 		}
 		return nil
 	})
-	ask("purge", segments+8*rare, func() error {
+	countReads("purge", segments+8*rare, func() error {
 		n, err := s.Purge(store.Purge{Filter: "rare"})
 		if n != rare {
 			return fmt.Errorf("%d messages, %w", n, err)
@@ -93,7 +93,7 @@ func TestNothingIsScanned(t *testing.T) {
 		t.Fatal(err)
 	}
 	for round := range 2 {
-		ask(fmt.Sprintf("replace, round %d", round), 2*subjects, func() error {
+		countReads(fmt.Sprintf("replace, round %d", round), 2*subjects, func() error {
 			for i := range subjects {
 				put(fmt.Appendf(nil, "other.%d", i*(601+2*round)%subjects), messages+i)
 			}

@@ -8,16 +8,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// loseLocked puts a message that cannot be read on record as lost, and takes it out of the
-// state. Where there are copies it stays there: they have it.
+// loseLocked records an unreadable message as lost, and takes it out of the state. In a replicated stream
+// it stays in the state, since other replicas have it.
 func (s *Store) loseLocked(g *segment, seq uint64, off int64) {
 	if s.lost.Has(seq) {
 		return
 	}
-	g.kept, g.missed, s.healed = true, s.opt.Replicated, 0
+	g.damaged, g.missed, s.lastRepaired = true, s.opt.Replicated, 0
 	f := s.guessLocked(g, seq, off)
 	s.lost.Add(seq, seq)
-	s.batch.lost.Add(seq, seq) // the next batch puts it on record
+	s.batch.lost.Add(seq, seq) // the next batch logs it
 	s.lostBytes += uint64(f.frame)
 	if s.opt.Replicated {
 		return
@@ -30,17 +30,17 @@ func (s *Store) loseLocked(g *segment, seq uint64, off int64) {
 
 // guessLocked returns what is known of a message that cannot be read: its subject from the
 // index, and its accounted size from its frame.
-func (s *Store) guessLocked(g *segment, seq uint64, off int64) facts {
-	f := facts{seg: g, off: off, frame: s.frameSizeLocked(g, off), seq: seq, id: s.subjectOfLocked(g, seq)}
+func (s *Store) guessLocked(g *segment, seq uint64, off int64) messageInfo {
+	f := messageInfo{seg: g, off: off, frame: s.frameSizeLocked(g, off), seq: seq, id: s.subjectOfLocked(g, seq)}
 	if f.id == subjects.None && g.idx != nil && s.opt.Replicated && !s.loadingLocked() {
-		_ = s.reindexLocked(g) // the store breaks where the index is damaged, too
+		_ = s.reindexLocked(g) // marks the store as broken if the index is damaged, too
 	}
 	f.account = uint64(max(f.frame-format.MinMessageSize+30, 30))
 	return f
 }
 
-// missLocked remembers that the newest message of a subject is lost: whoever asks
-// for the value of a key must not be given the one before. [J-66]
+// missLocked records that the newest message of a subject is lost, so that a read of a key does not return
+// its previous value. [J-66]
 func (s *Store) missLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
 	if s.subjects.Entry(id).Last != seq || seq < s.missed[name] || len(s.missed) >= store.LostListed {
@@ -52,8 +52,8 @@ func (s *Store) missLocked(id subjects.ID, seq uint64) {
 	s.missed[name] = seq
 }
 
-// settleLocked takes lost messages off the record: whoever removes them, or removes
-// what is newer than they are, does not miss them.
+// settleLocked stops listing messages as lost: a client that removes them, or removes newer ones, no longer
+// needs them.
 func (s *Store) settleLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		s.batch.settled.Add(max(r.First, first), min(r.Last, last))

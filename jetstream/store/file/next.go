@@ -42,8 +42,8 @@ func (s *Store) cursor(f *store.Filter) *cursor {
 	return c
 }
 
-// nextHere finds the next message on this server.
-func (s *Store) nextHere(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
+// nextLocal finds the next message on this server.
+func (s *Store) nextLocal(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	c := s.cursor(f)
 	for {
 		seq, at, err := s.locateNext(c, from, into)
@@ -60,7 +60,7 @@ func (s *Store) nextHere(f *store.Filter, from uint64, into *store.Record) (uint
 			err = s.loadWindow(c, g, off, at.end, f != nil, into)
 		}
 		if err != nil || into.Seq != seq {
-			if err = s.judge(g, seq, off, err); err != nil {
+			if err = s.readError(g, seq, off, err); err != nil {
 				return seq, err
 			}
 			continue
@@ -96,13 +96,12 @@ func (s *Store) locateNext(c *cursor, from uint64, into *store.Record) (seq uint
 	return seq, at, nil
 }
 
-// loadWindow reads a message through the cursor's window, which moves along
-// when the reads are close together. What lies behind end is still in memory,
-// and perhaps not written yet.
-func (s *Store) loadWindow(c *cursor, g *segment, off, end int64, ahead bool, into *store.Record) error {
+// loadWindow reads a message through the cursor's window, which moves along when the reads are close
+// together. What follows end is still in memory, and perhaps not written yet.
+func (s *Store) loadWindow(c *cursor, g *segment, off, end int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
-	if f == nil && ahead && w.near(g, off) {
+	if f == nil && prefetch && w.near(g, off) {
 		w.move(s, g, off, end)
 		f = w.frame(g, off)
 	}
@@ -188,8 +187,7 @@ func (s *Store) nextInLocked(c *cursor, g *segment, from uint64) (format.Positio
 	return 0, false, nil
 }
 
-// planLocked brings the plan of a cursor to a segment. The cursor's match must
-// be up to date.
+// planLocked updates the plan of a cursor for a segment. The cursor's match must be up to date.
 func (s *Store) planLocked(c *cursor, g *segment) error {
 	if c.seg != g {
 		c.seg, c.scanned, c.posts = g, 0, c.posts[:0]
@@ -291,7 +289,7 @@ func (s *Store) firstOfLocked(id subjects.ID) (uint64, error) {
 	seq, err := s.firstAfterLocked(id, e.First)
 	for errors.Is(err, format.ErrIndex) {
 		if rerr := s.reindexAllLocked(); rerr != nil {
-			return 0, s.breaks(rerr)
+			return 0, s.markBroken(rerr)
 		}
 		seq, err = s.firstAfterLocked(id, e.First)
 	}

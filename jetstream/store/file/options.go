@@ -51,32 +51,33 @@ type Options struct {
 	Dir string
 
 	Limits store.Limits
-	// Identity is that of a new stream, 0 makes one. All copies of a stream have the same.
+	// Identity identifies a new stream; 0 picks a random one. All replicas of a stream have the same.
 	Identity uint64
 	// FirstSeq is the sequence of the first message of a new stream, 0 = 1.
 	FirstSeq uint64
 	Sync     SyncLevel
-	// Mirror: the sequences are those of another stream, which gives once more
-	// what is missing at the end. So none is left out there after a crash. [J-92]
+	// Mirror is set if the sequences are those of an origin stream, which sends a lost tail again. So
+	// recovery skips no sequences after a crash. [J-92]
 	Mirror bool
 
-	// Replicated: the log of the stream's group has what is not synced, so the stream
-	// ends where a loss of power has left something out, and skips no sequences.
+	// Replicated is set if the stream's Raft log has what is not synced. Recovery then ends the log at the
+	// first gap that a power loss has left, and skips no sequences.
 	Replicated bool
 
 	// MemorySizes: messages count for as many bytes as in a memory stream.
 	MemorySizes bool
 
-	// EndAtGap: of what was not synced when the power failed nothing counts behind the first part that is
-	// missing. Without it the rest does, and the store says what is lost.
+	// EndAtGap makes recovery after a power loss drop all unsynced data after the first missing part.
+	// Without it that data is kept, and the gap is reported as lost.
 	EndAtGap bool
 
 	// DiskFull reports whether the disk is short of space. The store then frees what it can at once, and
-	// allocates nothing ahead. It may be nil. [J-70]
+	// preallocates nothing. It may be nil. [J-70]
 	DiskFull func() bool
 
 	// Drain stops the writer of a Replicated store until resume is called, and returns when nothing is
-	// ahead or staged, or it has waited long enough. Without it Maintain does nothing for a busy leader.
+	// uncommitted or staged, or it has waited long enough. Without it Maintain does nothing for a busy
+	// leader.
 	Drain func() (resume func())
 
 	// Compress stores headers and payload in S2 where that saves space.
@@ -96,9 +97,8 @@ type Options struct {
 	// TailBytes bounds the newest part of the log kept in memory, from which
 	// consumers that keep up are served, 0 = 1 MiB.
 	TailBytes int
-	// CheckpointBytes is how much log there may be behind the checkpoint before
-	// Maintain writes a new one, 0 = 64 MiB. It bounds what a restart after a
-	// crash reads. [J-74]
+	// CheckpointBytes is how much log there may be after the checkpoint before Maintain writes a new one, 0
+	// = 64 MiB. It bounds what a restart after a crash reads. [J-74]
 	CheckpointBytes int64
 }
 

@@ -46,7 +46,7 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	return before - s.totals.Messages, s.writable()
 }
 
-// keepBoundLocked finds the sequence from which on keep matching messages are.
+// keepBoundLocked returns the sequence at which the newest keep matching messages begin.
 func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 	f := store.NewFilter()
 	if filter != "" {
@@ -70,7 +70,7 @@ func (s *Store) keepBoundLocked(filter string, keep uint64) uint64 {
 			}
 		}
 		if err != nil {
-			_ = s.breaks(err) // there are more than that
+			_ = s.markBroken(err) // there are more than that
 			break
 		}
 		seq = at + 1

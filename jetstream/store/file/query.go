@@ -55,7 +55,7 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	}
 }
 
-// eachLastLocked returns the last sequence of each matching subject.
+// eachLastLocked calls yield with the last sequence of each matching subject.
 func (s *Store) eachLastLocked(filter string, upTo uint64, yield func(uint64)) error {
 	if !subject.HasWildcard(filter) {
 		id, ok := s.subjects.GetString(filter)
@@ -252,7 +252,7 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 		i := 0
 		if g.firstTime < unixNano {
 			i = sort.Search(g.count(), func(i int) bool {
-				for ; i < g.count(); i++ { // one that is gone counts as the next that is there
+				for ; i < g.count(); i++ { // a removed message counts as the next live one
 					if _, at, ok := s.timeAtLocked(g, i, &r); ok {
 						return at >= unixNano
 					}
@@ -298,7 +298,7 @@ func (s *Store) Expired(now int64, limit int, into []uint64) ([]uint64, int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	into, next := s.ttls.Due(now, limit, func(seq uint64) bool {
-		_, _, err := s.whereLocked(seq)
+		_, _, err := s.findLocked(seq)
 		return err == nil || errors.Is(err, format.ErrIndex)
 	}, into[:0])
 	return store.Aged(now, s.limits.MaxAge, &s.ageFrom, s.nextReadableLocked, limit, into, next)
@@ -353,7 +353,7 @@ func (s *Store) firstTime(seq uint64) time.Time {
 	s.firstSeen.mu.Lock()
 	defer s.firstSeen.mu.Unlock()
 	if undone := s.undone.Load(); s.firstSeen.seq != seq || s.firstSeen.undone != undone {
-		if err := s.loadHere(seq, &s.firstSeen.rec); err != nil {
+		if err := s.loadLocal(seq, &s.firstSeen.rec); err != nil {
 			return time.Time{} // removed or lost meanwhile
 		}
 		s.firstSeen.undone = undone

@@ -15,8 +15,8 @@ import (
 // messages are smaller, and one read call costs more than a few kilobytes.
 const firstRead = 1024
 
-// loadHere reads one message from this server.
-func (s *Store) loadHere(seq uint64, into *store.Record) error {
+// loadLocal reads one message from this server.
+func (s *Store) loadLocal(seq uint64, into *store.Record) error {
 	for {
 		at, err := s.locate(seq, into)
 		g, off := at.seg, at.off
@@ -34,7 +34,7 @@ func (s *Store) loadHere(seq uint64, into *store.Record) error {
 		if err == nil && into.Seq == seq {
 			return nil
 		}
-		if err = s.judge(g, seq, off, err); err != nil {
+		if err = s.readError(g, seq, off, err); err != nil {
 			return err
 		}
 	}
@@ -53,53 +53,53 @@ type location struct {
 func (s *Store) locate(seq uint64, into *store.Record) (at location, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if at.seg, at.off, err = s.whereLocked(seq); err == nil {
+	if at.seg, at.off, err = s.findLocked(seq); err == nil {
 		at.loaded, at.err = s.loadTailLocked(at.seg, at.off, into)
 	}
 	return at, err
 }
 
-// whereLocked returns a live message, or why there is none.
-func (s *Store) whereLocked(seq uint64) (*segment, int64, error) {
+// findLocked returns the segment and offset of a live message, or the reason why there is none.
+func (s *Store) findLocked(seq uint64) (*segment, int64, error) {
 	switch {
 	case s.closed:
 		return nil, 0, store.ErrClosed
 	case seq == 0 || seq >= s.next:
 		return nil, 0, store.ErrNotFound
 	case seq < s.floor:
-		return nil, 0, s.goneLocked(seq)
+		return nil, 0, s.missingErrorLocked(seq)
 	}
 	i := s.findSegment(seq)
 	if i == len(s.segs) {
-		return nil, 0, s.goneLocked(seq)
+		return nil, 0, s.missingErrorLocked(seq)
 	}
 	g := s.segs[i]
 	off, err := g.locate(seq)
 	if err == nil && off == 0 {
-		err = s.goneLocked(seq)
+		err = s.missingErrorLocked(seq)
 	}
 	return g, off, err
 }
 
-// goneLocked returns why there is nothing at a sequence.
-func (s *Store) goneLocked(seq uint64) error {
+// missingErrorLocked returns the error for a sequence without a message: ErrLost or ErrDeleted.
+func (s *Store) missingErrorLocked(seq uint64) error {
 	if s.lost.Has(seq) {
 		return store.ErrLost
 	}
 	return store.ErrDeleted
 }
 
-// judge decides what a failed read means. nil is: look again, the segment has
-// been replaced or the message removed meanwhile.
-func (s *Store) judge(g *segment, seq uint64, off int64, err error) error {
+// readError returns the error for a failed read. nil means retry: the segment was replaced or the message
+// removed meanwhile.
+func (s *Store) readError(g *segment, seq uint64, off int64, err error) error {
 	if err != nil && !errors.Is(err, format.ErrFrame) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		if s.closed {
 			return store.ErrClosed
 		}
-		// The file of a segment may go between looking a message up and reading it.
-		cur, _, werr := s.whereLocked(seq)
+		// The file of a segment may be removed between looking a message up and reading it.
+		cur, _, werr := s.findLocked(seq)
 		if werr == nil && cur != g || werr != nil && !errors.Is(werr, format.ErrIndex) {
 			return nil
 		}
@@ -107,7 +107,7 @@ func (s *Store) judge(g *segment, seq uint64, off int64, err error) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cur, now, werr := s.whereLocked(seq)
+	cur, now, werr := s.findLocked(seq)
 	if werr != nil || cur != g || now != off {
 		if errors.Is(werr, store.ErrLost) {
 			return werr
@@ -144,7 +144,7 @@ func (s *Store) loadDisk(g *segment, off int64, into *store.Record) error {
 	return g.codec.DecodeMessage(b, off, into)
 }
 
-// readFrame reads and verifies the frame at off. It lies in the buffer of into.
+// readFrame reads and verifies the frame at off. The result aliases the buffer of into.
 func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Frame, error) {
 	f, err := s.files.Acquire(g.file)
 	if err != nil {
@@ -193,7 +193,7 @@ func (r *readAhead) frame(g *segment, off int64) format.Frame {
 	return g.codec.Check(r.buf[off-r.off:], off)
 }
 
-// near reports whether a read at off goes on where the window ends.
+// near reports whether a read at off continues where the window ends.
 func (r *readAhead) near(g *segment, off int64) bool {
 	return r.seg == g && off >= r.off && off < r.off+2*readAheadBytes
 }
@@ -212,13 +212,13 @@ func (r *readAhead) move(s *Store, g *segment, off, end int64) {
 	}
 	got, err := s.files.ReadAt(g.file, r.buf[:n], off)
 	if err != nil && !errors.Is(err, io.EOF) {
-		got = 0 // the exact read that follows will tell
+		got = 0 // the exact read that follows reports the error
 	}
 	r.buf = r.buf[:got]
 }
 
-// mark remembers a position without reading: the next read close behind it
-// makes the reader a sequential one.
+// mark remembers a position without reading: the next read shortly after it makes the reader a sequential
+// one.
 func (r *readAhead) mark(g *segment, off int64) {
 	r.seg, r.off, r.buf = g, off, r.buf[:0]
 }

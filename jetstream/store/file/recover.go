@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Recovery is what opening a stream has found. Damage and Torn are for the log,
-// word for word; the engine turns Damage into its advisory and a red /healthz.
+// Recovery is what opening a stream has found. Damage and Torn are logged verbatim; the engine turns Damage
+// into its advisory and a red /healthz.
 type Recovery struct {
 	// Clean: the checkpoint was at the end of the log, no message was read.
 	Clean bool
@@ -29,8 +29,8 @@ type Recovery struct {
 	// Torn is the unfinished batch at the end, if any: it was never
 	// acknowledged, unless the disk has damaged what it had promised to keep.
 	Torn *Torn
-	// Skipped sequences behind the last message are not assigned again, in case
-	// they were acknowledged. [J-67]
+	// Skipped sequences after the last message are not assigned again, in case they were acknowledged.
+	// [J-67]
 	Skipped uint64
 	// Damage lists everything that did not verify.
 	Damage []Damage
@@ -41,7 +41,7 @@ type Torn struct {
 	File   string
 	Offset int64
 	Bytes  int64
-	// Cut: the file ends with the log, without the room that belongs behind it.
+	// Cut is set if the file ends with the log, without the zeros that should follow it.
 	Cut bool
 }
 
@@ -64,8 +64,8 @@ func (d Damage) String() string {
 	return fmt.Sprintf("%s: %s at offset %d, %d bytes%s", d.File, d.What, d.Offset, d.Bytes, lost.String())
 }
 
-// maxBatch is more messages than one batch has that begins in a segment with room
-// and ends behind it.
+// maxBatch is an upper bound on the messages of a batch that starts below the segment size and ends beyond
+// it.
 const maxBatch = 1 << 16
 
 // recoverer is the state of one recovery.
@@ -78,12 +78,12 @@ type recoverer struct {
 	hole     *Damage // the damage whose sequences are not known yet
 	single   bool    // it is one message
 	rawFloor uint64  // floor of the last commit
-	// rebuilt are the segments of the checkpoint whose index was built anew: when
-	// the log has been replayed, they are compared with what should be in them.
+	// rebuilt are the segments of the checkpoint whose index was rebuilt: when the log has been replayed,
+	// they are compared with what should be in them.
 	rebuilt  []*segment
 	replayed bool
 	trusted  bool
-	ended    bool // before the end of what is on disk
+	ended    bool // the log was ended before the end of the files
 	buf      []byte
 }
 
@@ -99,14 +99,14 @@ func (s *Store) load() error {
 func (s *Store) reloadLocked(trusted bool) error {
 	old := s.consumers
 	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, next: s.opt.FirstSeq, floor: s.opt.FirstSeq}
-	s.batch, s.ahead = batch{}, nil
+	s.batch, s.uncommitted = batch{}, nil
 	s.broken.Store(nil)
 	s.peek = readAhead{}
 	s.cache.Drop()
 	s.recovery = Recovery{}
 	r := &recoverer{s: s, report: &s.recovery, files: map[uint64]*segment{}}
 	r.trusted = trusted
-	if err := r.run(); errors.Is(err, errLacking) { // found behind the checkpoint, and on record now
+	if err := r.run(); errors.Is(err, errMissingMessages) { // found after the checkpoint, and recorded by now
 		s.consumers = old
 		return s.reloadLocked(trusted)
 	} else if err != nil {
@@ -117,7 +117,7 @@ func (s *Store) reloadLocked(trusted bool) error {
 		c.log = nil
 		n := s.consumers[name]
 		if n == nil {
-			c.state, c.gone = store.ConsumerState{}, true // made in what was undone
+			c.state, c.gone = store.ConsumerState{}, true // created by a batch that was undone
 			continue
 		}
 		c.state = n.state
@@ -148,13 +148,13 @@ func (r *recoverer) run() error {
 			r.report.Rebuilt, r.report.Why = true, err.Error()
 		}
 		r.rebuilt = nil
-		for _, g := range r.order { // which may have got a part of it
+		for _, g := range r.order { // the checkpoint may have been applied to some of them
 			if g.idx != nil {
 				s.files.Retire(g.idx.file)
 			}
 			*g = segment{head: g.head, id: g.id, base: g.base, lastSeq: g.base - 1, file: g.file, codec: g.codec, end: g.head.End}
 		}
-		s.forgetAll()
+		s.resetState()
 		if !errors.Is(err, vfs.ErrNotExist) {
 			r.damage(Damage{File: format.CheckpointName, What: "checkpoint is damaged: " + err.Error()})
 		}
@@ -163,7 +163,7 @@ func (r *recoverer) run() error {
 		return err
 	}
 	if s.opt.Replicated && r.lacksFront() {
-		if err := r.beginAnew(); err != nil {
+		if err := r.startOver(); err != nil {
 			return err
 		}
 	}
@@ -204,7 +204,7 @@ func (r *recoverer) readHeaders() error {
 			r.order = append(r.order, g)
 		}
 	}
-	// A compaction that did not get to removing what it has replaced.
+	// Remove the segments that an interrupted compaction has replaced.
 	kept := r.order[:0]
 	for _, g := range r.order {
 		if n := len(kept); n > 0 && g.id <= kept[n-1].head.Last {
@@ -242,7 +242,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	if err != nil {
 		// It stays where it is, and its number is not used again.
 		s.files.Retire(h)
-		s.taken = max(s.taken, id)
+		s.maxUnusableID = max(s.maxUnusableID, id)
 		r.damage(Damage{File: name, Bytes: int64(n), What: err.Error()})
 		return nil, nil
 	}
@@ -257,7 +257,7 @@ func (r *recoverer) readHeader(id uint64, name string) (*segment, error) {
 	return g, nil
 }
 
-// replayAll reads the log behind the checkpoint.
+// replayAll reads the log after the checkpoint.
 func (r *recoverer) replayAll() error {
 	s := r.s
 	if s.stream == 0 {
@@ -274,7 +274,7 @@ func (r *recoverer) replayAll() error {
 			continue // attached or dropped by readCheckpoint
 		}
 		if s.opt.Replicated && (r.ended || g.head.Previous > last.segment && last.segment > 0) {
-			return r.leaveOut(i)
+			return r.quarantineFrom(i)
 		}
 		s.segs = append(s.segs, g)
 		r.checkChain(g, last)
@@ -282,14 +282,14 @@ func (r *recoverer) replayAll() error {
 		if err := r.replaySegment(g, end, known); err != nil {
 			return err
 		}
-		last = position64{g.head.Last, g.end}
+		last = logPosition{g.head.Last, g.end}
 		s.indexLocked(g)
 	}
 	return nil
 }
 
 // checkChain notices a missing segment before g.
-func (r *recoverer) checkChain(g *segment, last position64) {
+func (r *recoverer) checkChain(g *segment, last logPosition) {
 	s := r.s
 	missing := g.head.Previous > last.segment
 	if last.segment == 0 && g.head.Previous != 0 {
@@ -300,7 +300,7 @@ func (r *recoverer) checkChain(g *segment, last position64) {
 	}
 	r.settle(g.base)
 	if g.base > s.next {
-		s.passLocked(g.base)
+		s.advanceLocked(g.base)
 	}
 }
 
@@ -361,7 +361,7 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 	} else {
 		r.cutTail(g, &sc, size, name)
 	}
-	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.level() != SyncAlways && !r.isAlive(g)
+	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.level() != SyncAlways && !r.isSameBoot(g)
 	r.ended = endsAtGap && r.endAtDamage(g, &sc, name)
 	r.applyAll(g, &sc, name)
 	r.syncFound(g, f)
@@ -369,18 +369,18 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 }
 
 // syncFound syncs a replayed segment. A killed process may have left it unsynced, and from now on
-// acknowledgements and newer segments rely on it. If that fails, the next sync writes it anew. [J-60]
+// acknowledgements and newer segments rely on it. If that fails, the next sync rewrites it. [J-60]
 func (r *recoverer) syncFound(g *segment, f vfs.File) {
 	if r.trusted || g.end <= format.DataStart { // this process knows what it has not synced
 		return
 	}
 	if f.Sync() != nil {
-		r.s.behindhand = append(r.s.behindhand, unsynced{g.file.Name, g.codec, format.DataStart, g.end})
+		r.s.unsyncedParts = append(r.s.unsyncedParts, unsynced{g.file.Name, g.codec, format.DataStart, g.end})
 	}
 }
 
-// lacksFront reports whether messages may have been in a segment before the first one that is there.
-// A checkpoint says so of those that it knows.
+// lacksFront reports whether messages may have been in a segment before the first existing one. With a
+// checkpoint it is false: missing segments are then found by the checkpoint's list.
 func (r *recoverer) lacksFront() bool {
 	if r.s.checkpoint.segment > 0 || len(r.order) == 0 || r.order[0].head.Previous == 0 {
 		return false
@@ -388,7 +388,7 @@ func (r *recoverer) lacksFront() bool {
 	return r.rawFloor < r.order[0].base && (r.rawFloor != 0 || r.s.opt.Replicated)
 }
 
-// finish settles what only the whole log can tell.
+// finish draws the conclusions that need the whole log.
 func (r *recoverer) finish() {
 	s := r.s
 	for _, g := range r.rebuilt {
@@ -405,7 +405,7 @@ func (r *recoverer) finish() {
 		d.Lost = []store.SeqRange{{First: r.rawFloor, Last: first.base - 1}}
 		r.suspect.Add(r.rawFloor, first.base-1)
 	}
-	if n := len(r.order); s.taken > 0 && (n == 0 || s.taken > r.order[n-1].head.Last) {
+	if n := len(r.order); s.maxUnusableID > 0 && (n == 0 || s.maxUnusableID > r.order[n-1].head.Last) {
 		// What it held is not known: no more than fits in.
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
 	}
@@ -413,12 +413,12 @@ func (r *recoverer) finish() {
 		r.report.Skipped = 0
 	}
 	if n := r.report.Skipped; n > 0 {
-		s.passLocked(s.next + n)
+		s.advanceLocked(s.next + n)
 	}
-	r.forgiveErased()
+	r.dropErasedDamage()
 	for _, x := range r.suspect.Ranges {
 		s.lost.Add(x.First, x.Last)
-		r.bury(x)
+		r.markDead(x)
 	}
 	for _, d := range r.report.Damage {
 		if len(d.Lost) > 0 {
@@ -429,10 +429,10 @@ func (r *recoverer) finish() {
 	r.report.Clean = !r.replayed && !r.report.Rebuilt && len(r.report.Damage) == 0
 }
 
-// compare finds what a segment does not hold any more.
+// compare records as lost the messages that the checkpoint counts in a segment and the segment lacks.
 func (r *recoverer) compare(g *segment) {
 	s := r.s
-	if !slices.Contains(s.segs, g) || !s.shortLocked(g) {
+	if !slices.Contains(s.segs, g) || !s.lacksMessagesLocked(g) {
 		return
 	}
 	before := s.lost
@@ -449,9 +449,9 @@ func (r *recoverer) compare(g *segment) {
 	}
 }
 
-// forgiveErased takes damage off the record that turned out to be a message
-// whose erasing was interrupted: its removal came later in the log.
-func (r *recoverer) forgiveErased() {
+// dropErasedDamage drops from the report the damage that turned out to be a message whose erasure was
+// interrupted: its removal came later in the log.
+func (r *recoverer) dropErasedDamage() {
 	bad := map[string]bool{}
 	r.report.Damage = slices.DeleteFunc(r.report.Damage, func(d Damage) bool {
 		gone := len(d.Lost) > 0
@@ -463,15 +463,15 @@ func (r *recoverer) forgiveErased() {
 		return gone
 	})
 	for _, g := range r.s.segs {
-		if g.file != nil && g.kept && !g.missed && !bad[g.file.Name] && g.id > r.s.checkpoint.segment {
-			g.kept = false
+		if g.file != nil && g.damaged && !g.missed && !bad[g.file.Name] && g.id > r.s.checkpoint.segment {
+			g.damaged = false
 		}
 	}
 }
 
-// bury marks lost sequences as removed in their segments, in case an older index
+// markDead marks lost sequences as removed in their segments, in case an older index
 // still has positions of them.
-func (r *recoverer) bury(x store.SeqRange) {
+func (r *recoverer) markDead(x store.SeqRange) {
 	s := r.s
 	for i := s.findSegment(x.First); i < len(s.segs) && s.segs[i].base <= x.Last; i++ {
 		g := s.segs[i]
@@ -504,6 +504,6 @@ func (r *recoverer) loseSegment(g *segment) {
 	s.totals.Messages -= g.live
 	s.totals.Bytes -= g.msgBytes
 	s.setWithHeadersLocked(g, 0)
-	// Which subjects they were on is not known any more: count anew.
+	// Which subjects they were on is not known any more: recount.
 	s.recountLocked()
 }

@@ -16,16 +16,16 @@ func (s *Store) reindexLocked(g *segment) error {
 	if err := s.rebuildLocked(g); err != nil {
 		return err
 	}
-	if s.recovering || !s.shortLocked(g) {
+	if s.recovering || !s.lacksMessagesLocked(g) {
 		return nil
 	}
 	s.loseMissingLocked(g)
 	return nil
 }
 
-// shortLocked reports whether a segment has fewer positions of live messages
+// lacksMessagesLocked reports whether a segment has fewer positions of live messages
 // than it counts.
-func (s *Store) shortLocked(g *segment) bool {
+func (s *Store) lacksMessagesLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.count() {
 		e, err := g.entry(i)
@@ -39,15 +39,15 @@ func (s *Store) shortLocked(g *segment) bool {
 	return live < g.live
 }
 
-// loadingLocked reports whether the state is being read from disk. Redo sets recovering, too.
+// loadingLocked reports whether the state is being read from disk. Apply sets recovering, too.
 func (s *Store) loadingLocked() bool { return s.recovering && s.active == nil }
 
-// errLacking is why a copy cannot go on with what it has.
-var errLacking = errors.New("index and messages are damaged")
+// errMissingMessages means that a replica cannot continue with the files that it has.
+var errMissingMessages = errors.New("index and messages are damaged")
 
-// rebuildLocked reads a sealed segment and writes its index. A copy of a stream does not go on with one
-// that lacks messages, which would count as removed: opened anew, it ends where it finds no index, and
-// gets the rest from others.
+// rebuildLocked reads a sealed segment and writes its index. A replica does not continue with a segment
+// that lacks messages, which would count as removed. When it is reopened, its log ends where the index is
+// missing, and it gets the rest from other replicas.
 func (s *Store) rebuildLocked(g *segment) error {
 	ents, names, err := s.surveyLocked(g)
 	if err != nil {
@@ -57,14 +57,14 @@ func (s *Store) rebuildLocked(g *segment) error {
 	if s.opt.Replicated {
 		found := *g
 		found.idx, found.ents = nil, ents
-		short = s.shortLocked(&found)
+		short = s.lacksMessagesLocked(&found)
 	}
 	if short {
 		if err := s.opt.FS.Remove(s.path(format.IndexName(g.id))); err != nil && !errors.Is(err, vfs.ErrNotExist) {
-			return s.breaks(fmt.Errorf("remove index of segment %d: %w", g.id, err))
+			return s.markBroken(fmt.Errorf("remove index of segment %d: %w", g.id, err))
 		}
 		if !s.loadingLocked() || g.idx != nil {
-			return s.breaks(fmt.Errorf("segment %d: %w", g.id, errLacking))
+			return s.markBroken(fmt.Errorf("segment %d: %w", g.id, errMissingMessages))
 		}
 	}
 	if g.idx != nil {
@@ -94,7 +94,7 @@ func (s *Store) surveyLocked(g *segment) ([]format.Position, []subjects.ID, erro
 		}
 		frame := s.meta.Bytes(int(fr.Size))
 		copy(frame, b[fr.Off-format.DataStart:])
-		fact, err := s.factsLocked(g, frame, fr.Off)
+		fact, err := s.messageInfoLocked(g, frame, fr.Off)
 		if err != nil || fact.seq < g.base || fact.seq > g.lastSeq {
 			continue
 		}
@@ -104,11 +104,10 @@ func (s *Store) surveyLocked(g *segment) ([]format.Position, []subjects.ID, erro
 	return ents, ids, nil
 }
 
-// loseMissingLocked puts those messages of a segment on record as lost that its
-// counters know and its positions, just rebuilt, do not. Their subjects are not
-// known: the subject counters are put right from those that are left.
+// loseMissingLocked records as lost the messages that a segment's counters include and its rebuilt
+// positions do not. Their subjects are unknown, so the subjects are recounted from the remaining messages.
 func (s *Store) loseMissingLocked(g *segment) {
-	g.kept = true
+	g.damaged = true
 	have := map[uint64]bool{}
 	for i := range g.count() {
 		if e, err := g.entry(i); err == nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// facts are what has to be known of a message to remove it.
-type facts struct {
+// messageInfo is what has to be known of a message to remove it.
+type messageInfo struct {
 	seg     *segment
 	off     int64
 	frame   int64 // bytes
@@ -28,23 +28,23 @@ type facts struct {
 // inspectLocked reads a live message to remove it. It may read the disk under
 // mu, in windows of 64 KiB at the front of the stream, where limits remove.
 // REQUIRES: wmu.
-func (s *Store) inspectLocked(seq uint64) (facts, error) {
-	g, off, err := s.whereLocked(seq)
+func (s *Store) inspectLocked(seq uint64) (messageInfo, error) {
+	g, off, err := s.findLocked(seq)
 	if g != nil && errors.Is(err, format.ErrIndex) {
 		if err = s.reindexLocked(g); err == nil {
-			g, off, err = s.whereLocked(seq)
+			g, off, err = s.findLocked(seq)
 		}
 	}
 	if err != nil {
 		if !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrLost) {
-			_ = s.breaks(err) // it is returned
+			_ = s.markBroken(err) // it is returned
 		}
-		return facts{}, err
+		return messageInfo{}, err
 	}
 	b, err := s.peekFrameLocked(g, off, &s.meta)
 	if err == nil {
-		var f facts
-		if f, err = s.factsLocked(g, b, off); err == nil && f.seq == seq {
+		var f messageInfo
+		if f, err = s.messageInfoLocked(g, b, off); err == nil && f.seq == seq {
 			return f, nil
 		}
 		if err == nil {
@@ -53,11 +53,11 @@ func (s *Store) inspectLocked(seq uint64) (facts, error) {
 	}
 	if errors.Is(err, format.ErrFrame) {
 		s.loseLocked(g, seq, off)
-		return facts{}, store.ErrLost
+		return messageInfo{}, store.ErrLost
 	}
-	// The disk does not answer. What was going to be removed is still there, so
-	// the batch must not be committed.
-	return facts{}, s.breaks(fmt.Errorf("read message %d: %w", seq, err))
+	// The read failed. The message that was to be removed is still there, so the batch must not be
+	// committed.
+	return messageInfo{}, s.markBroken(fmt.Errorf("read message %d: %w", seq, err))
 }
 
 // peekFrameLocked reads and verifies a frame into the buffer of m.
@@ -84,10 +84,10 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 	return b, nil
 }
 
-// factsLocked returns what a message frame, or what is left of an erased one, has about
+// messageInfoLocked returns what a message frame, or what is left of an erased one, has about
 // its message.
-func (s *Store) factsLocked(g *segment, frame format.Frame, off int64) (facts, error) {
-	f := facts{seg: g, off: off, frame: int64(len(frame)), id: subjects.None}
+func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (messageInfo, error) {
+	f := messageInfo{seg: g, off: off, frame: int64(len(frame)), id: subjects.None}
 	if frame.Kind() == format.KindVoid {
 		v, ok := format.ParseVoid(frame.Body())
 		if !ok {
@@ -108,10 +108,10 @@ func (s *Store) factsLocked(g *segment, frame format.Frame, off int64) (facts, e
 }
 
 // unlinkLocked takes one message out of the state. It does not log it.
-func (s *Store) unlinkLocked(seq uint64, f *facts) {
-	if s.opt.Replicated && s.lost.Has(seq) { // nobody misses it any more
+func (s *Store) unlinkLocked(seq uint64, f *messageInfo) {
+	if s.opt.Replicated && s.lost.Has(seq) { // a removed message is not reported as lost
 		s.clearLostLocked(seq, seq)
-		s.healed = 0
+		s.lastRepaired = 0
 	}
 	s.setWithHeadersLocked(f.seg, f.seg.withHeaders-min(f.seg.withHeaders, bit(f.hasHeader)))
 	s.uncountLocked(f.seg, seq, f.frame, f.account)
@@ -132,7 +132,7 @@ func (s *Store) uncountLocked(g *segment, seq uint64, frame int64, account uint6
 	s.setWithHeadersLocked(g, min(g.withHeaders, g.live))
 	g.liveBytes = max(0, g.liveBytes-frame)
 	if account = min(account, g.msgBytes); g.live == 0 {
-		account = g.msgBytes // what was guessed of others is put right
+		account = g.msgBytes // corrects the estimated sizes of damaged messages
 	}
 	g.msgBytes -= account
 	s.totals.Messages--
@@ -147,7 +147,7 @@ func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
 		return
 	}
 	if e.Messages == 1 && seq == first && last != seq {
-		e.First, e.FirstStale = last, false // of a key-value bucket mostly: nothing to look for
+		e.First, e.FirstStale = last, false // typical of key-value buckets, and needs no search
 		return
 	}
 	if seq == first {
@@ -161,7 +161,7 @@ func (s *Store) unsubjectLocked(id subjects.ID, seq uint64) {
 			}
 		}
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
-			_ = s.breaks(err) // the count is right, the last sequence is not
+			_ = s.markBroken(err) // the count is right, the last sequence is not
 		}
 		if err == nil {
 			s.subjects.Entry(id).Last = prev
@@ -211,7 +211,7 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 		}
 		if err != nil {
 			if rerr := s.reindexLocked(g); rerr != nil {
-				_ = s.breaks(rerr) // what follows is not the first
+				_ = s.markBroken(rerr) // what follows is not the first
 				return 0, false
 			}
 			i-- // once more, with a new index
@@ -222,11 +222,11 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 
 // removeLocked removes one message for good; logged says that the frames of the
 // batch already imply it.
-func (s *Store) removeLocked(seq uint64, logged bool) (facts, error) {
+func (s *Store) removeLocked(seq uint64, logged bool) (messageInfo, error) {
 	f, err := s.inspectLocked(seq)
 	if s.opt.Replicated && errors.Is(err, store.ErrLost) {
 		var g *segment
-		if g, f.off, err = s.whereLocked(seq); err == nil {
+		if g, f.off, err = s.findLocked(seq); err == nil {
 			f = s.guessLocked(g, seq, f.off)
 		}
 	}
@@ -305,7 +305,7 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, _, err := s.whereLocked(seq); errors.Is(err, store.ErrLost) {
+	if _, _, err := s.findLocked(seq); errors.Is(err, store.ErrLost) {
 		s.settleLocked(seq, seq)
 		return true, nil
 	}
@@ -330,9 +330,9 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	return true, nil
 }
 
-// crowdedLocked reports whether any subject has more than keep messages. A stream that
+// anySubjectAboveLocked reports whether any subject has more than keep messages. A stream that
 // is opened with the limits that it had before has nothing to write.
-func (s *Store) crowdedLocked(keep uint64) bool {
+func (s *Store) anySubjectAboveLocked(keep uint64) bool {
 	for id := range subjects.ID(s.subjects.Len()) {
 		if s.subjects.Entry(id).Messages > keep {
 			return true
@@ -350,7 +350,7 @@ func (s *Store) SetLimits(l store.Limits) error {
 		old := s.limits
 		s.limits = l
 		lower = s.limits.Exceeded(s.accountedLocked()) ||
-			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.crowdedLocked(uint64(l.MaxMsgsPerSubject))
+			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.anySubjectAboveLocked(uint64(l.MaxMsgsPerSubject))
 	})
 	if !lower || s.totals.Messages == 0 {
 		return nil

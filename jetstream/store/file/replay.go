@@ -15,7 +15,7 @@ func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
 	const from = int64(format.DataStart)
 	s := r.s
 	r.replayed = r.replayed || len(sc.Frames) > 0
-	g.kept = g.kept || len(sc.Damage) > 0
+	g.damaged = g.damaged || len(sc.Damage) > 0
 	damage, erasedTo := sc.Damage, 0
 	for i, f := range sc.Frames {
 		if f.Kind == format.KindPurge && i >= erasedTo {
@@ -33,12 +33,12 @@ func (r *recoverer) applyAll(g *segment, sc *format.Scanned, name string) {
 	for _, d := range damage {
 		r.openHole(g, d, name)
 	}
-	s.behind += g.end - from
+	s.sinceCheckpoint += g.end - from
 	s.logged += g.end - from
 }
 
-// eraseFirst replays the erasures at the end of a batch before its purges, which would take a message that a
-// kill has left half blanked for a damaged one. It returns how many frames are left of the batch.
+// eraseFirst replays the erasures at the end of a batch before its purges, which would mistake a message
+// that a kill has left half blanked for a damaged one. It returns how many frames are left of the batch.
 func (r *recoverer) eraseFirst(frames []format.Found) (n int) {
 	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
 		if f := frames[n]; f.Kind == format.KindErase {
@@ -51,12 +51,12 @@ func (r *recoverer) eraseFirst(frames []format.Found) (n int) {
 	return n
 }
 
-// openHole puts a damaged region on record. Which sequences it held is known from an
-// index, if there is one from before, else by the next frame that names one: an index
-// that was built since does not know of any.
+// openHole records a damaged region. The sequences that it held are known from an index that predates the
+// damage, or else from the next frame that names a sequence. An index that was built later does not list
+// them.
 func (r *recoverer) openHole(g *segment, d format.Span, name string) {
 	s := r.s
-	g.kept = true
+	g.damaged = true
 	r.single = r.hole == nil && r.isOneMessage(d)
 	r.hole = r.damage(Damage{File: name, Offset: d.Off, Bytes: d.Size, What: "record does not verify"})
 	x, err := s.openIndex(g)
@@ -84,8 +84,8 @@ func (r *recoverer) openHole(g *segment, d format.Span, name string) {
 	}
 }
 
-// isOneMessage reports whether a damaged region is a single message, as far as its head tells. That is
-// whole where a kill has interrupted erasing it: what is in its place has the same length.
+// isOneMessage reports whether a damaged region is a single message, going by its frame header. That header
+// is intact if a kill has interrupted an erasure, since the void frame has the same length.
 func (r *recoverer) isOneMessage(d format.Span) bool {
 	at := d.Off - format.DataStart
 	if at < 0 || at+format.FrameHead > int64(len(r.buf)) {
@@ -109,19 +109,18 @@ func (r *recoverer) lose(first, last uint64) {
 	r.suspect.Add(first, last)
 }
 
-// settle closes a hole: the next sequence in the log is seq, so what is between
-// was in it.
+// settle closes a hole: the next sequence in the log is seq, so the hole held those before it.
 func (r *recoverer) settle(seq uint64) {
 	s := r.s
 	if r.hole != nil && seq > s.next {
 		r.lose(s.next, seq-1)
-		s.passLocked(seq)
+		s.advanceLocked(seq)
 	}
 	r.hole = nil
 }
 
-// apply applies one frame; false if its contents make no sense, which a valid
-// checksum makes a matter of a wrong program rather than of a wrong disk.
+// apply applies one frame. It reports false if the contents are malformed; since the checksum is valid,
+// that points to a bug rather than to the disk.
 func (r *recoverer) apply(g *segment, frame format.Frame, off int64) bool {
 	s := r.s
 	k := frame.Kind()
@@ -163,7 +162,7 @@ func (r *recoverer) apply(g *segment, frame format.Frame, off int64) bool {
 		}
 		r.hole = nil
 		if next > s.next {
-			s.passLocked(next)
+			s.advanceLocked(next)
 		}
 		return true
 	case format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindForget:
@@ -200,9 +199,9 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	return true
 }
 
-// applyVoid puts an erased message in as a removed one. The removal comes later
-// in the log and finds nothing to do; but the positions of a segment, and so its
-// index, are the same whoever computes them and when.
+// applyVoid adds an erased message as a removed one. Its removal follows in the log and has nothing left to
+// do. This way the positions of a segment, and so its index, are the same wherever and whenever they are
+// computed.
 func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	s := r.s
 	if v.Seq < s.next || v.Seq-g.base > 1<<31 {
@@ -213,7 +212,7 @@ func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
 	g.ids = append(g.ids, subjects.None)
 	g.lastSeq = v.Seq
 	g.setDead(v.Seq)
-	s.passLocked(v.Seq + 1)
+	s.advanceLocked(v.Seq + 1)
 	return true
 }
 
@@ -221,7 +220,7 @@ func (r *recoverer) replayRemove(first, last uint64) bool {
 	s := r.s
 	r.suspect.Remove(first, last)
 	for seq := first; seq <= last && seq < s.next; seq++ {
-		_, _ = s.removeLocked(seq, true) // gone already, or lost: both are on record
+		_, _ = s.removeLocked(seq, true) // it fails only for one that is removed already, or recorded as lost
 	}
 	s.forgetLostLocked(first, last)
 	return true
@@ -233,7 +232,7 @@ func (r *recoverer) replayErase(v *format.Void) {
 	s := r.s
 	if r.suspect.Has(v.Seq) {
 		r.suspect.Remove(v.Seq, v.Seq)
-		r.bury(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power cut may take back the half that was blanked
+		r.markDead(store.SeqRange{First: v.Seq, Last: v.Seq}) // a power loss may undo the partial blanking
 		return
 	}
 	i := s.findSegment(v.Seq)
@@ -251,7 +250,7 @@ func (r *recoverer) replayErase(v *format.Void) {
 	if err == nil && off > 0 && !r.trusted { // the process may have ended before it blanked the message
 		s.batch.erase = append(s.batch.erase, erasure{seg: g, off: off, void: *v})
 	}
-	s.unlinkLocked(v.Seq, &facts{seg: g, account: v.Account, id: s.subjectByHash(v.Hash)})
+	s.unlinkLocked(v.Seq, &messageInfo{seg: g, account: v.Account, id: s.subjectByHash(v.Hash)})
 }
 
 func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
@@ -267,11 +266,11 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 	}
 }
 
-// replayLost puts sequences on record that were found unreadable before.
+// replayLost records as lost the sequences that were found unreadable earlier.
 func (r *recoverer) replayLost(first, last uint64) {
 	s := r.s
 	for seq := first; seq <= last && seq < s.next; seq++ {
-		if g, off, err := s.whereLocked(seq); err == nil {
+		if g, off, err := s.findLocked(seq); err == nil {
 			s.loseLocked(g, seq, off)
 		}
 	}
@@ -283,7 +282,7 @@ func (r *recoverer) replayCommit(c *format.Commit) {
 	s := r.s
 	r.settle(c.Next)
 	if c.Next > s.next {
-		s.passLocked(c.Next)
+		s.advanceLocked(c.Next)
 	}
 	if c.Floor > s.floor {
 		s.dropBelowLocked(min(c.Floor, s.next))

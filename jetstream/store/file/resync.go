@@ -11,11 +11,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A sync may fail because there is no room, on disks that find that out late. The
-// system then forgets that what was written is not on the disk yet, although it can
-// still be read: another sync would succeed without it. So it is written anew.
+// A sync may fail for lack of space, on file systems that allocate late. The kernel then marks the pages as
+// clean although they are not on disk: they can still be read, and another sync would succeed without them.
+// So the data is written again.
 
-// unsynced is a part of a segment that has to be written anew.
+// unsynced is a part of a segment that has to be written again.
 type unsynced struct {
 	name     string
 	codec    format.Codec
@@ -35,35 +35,34 @@ func (s *Store) syncActive() error {
 	return f.Sync()
 }
 
-// catchUp syncs what was left behind in segments that are not active any more.
-// REQUIRES: wmu.
-func (s *Store) catchUp() error {
-	for len(s.behindhand) > 0 {
-		if err := s.writeAgain(&s.behindhand[0]); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+// syncEarlier rewrites and syncs the unsynced parts of segments that are no longer active. REQUIRES: wmu.
+func (s *Store) syncEarlier() error {
+	for len(s.unsyncedParts) > 0 {
+		if err := s.writeAgain(&s.unsyncedParts[0]); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return err
 		}
-		s.behindhand = s.behindhand[1:]
+		s.unsyncedParts = s.unsyncedParts[1:]
 	}
 	return nil
 }
 
-// leaveBehind notes what the active segment has not synced, before another one takes
-// its place. REQUIRES: wmu.
-func (s *Store) leaveBehind() {
+// noteUnsynced records the unsynced part of the active segment, before another one becomes active. REQUIRES:
+// wmu.
+func (s *Store) noteUnsynced() {
 	if s.active != nil && s.synced < s.written {
-		s.behindhand = append(s.behindhand, unsynced{s.active.file.Name, s.active.codec, s.synced, s.written})
+		s.unsyncedParts = append(s.unsyncedParts, unsynced{s.active.file.Name, s.active.codec, s.synced, s.written})
 	}
 	s.stale = false
 }
 
-// replaced forgets what was still to be done in files that are on the disk anew, without
-// what was removed from them.
-func (s *Store) replaced(run []compactee) {
-	s.behindhand = slices.DeleteFunc(s.behindhand, func(u unsynced) bool {
-		return slices.ContainsFunc(run, func(c compactee) bool { return u.name == format.SegmentName(c.seg.id) })
+// replaced drops the pending syncs and erasures of segments that a compaction has rewritten: the new file
+// is synced, and lacks the removed messages.
+func (s *Store) replaced(run []compactionInput) {
+	s.unsyncedParts = slices.DeleteFunc(s.unsyncedParts, func(u unsynced) bool {
+		return slices.ContainsFunc(run, func(c compactionInput) bool { return u.name == format.SegmentName(c.seg.id) })
 	})
 	s.batch.erase = slices.DeleteFunc(s.batch.erase, func(e erasure) bool {
-		return slices.ContainsFunc(run, func(c compactee) bool { return e.seg == c.seg })
+		return slices.ContainsFunc(run, func(c compactionInput) bool { return e.seg == c.seg })
 	})
 }
 
@@ -89,9 +88,9 @@ func (s *Store) writeAgain(u *unsynced) error {
 	return errors.Join(err, f.Close())
 }
 
-// takeBack undoes what is written from an offset on and could not be synced. What is read must
-// not show it any more. REQUIRES: wmu.
-func (s *Store) takeBack(cause error, from int64) error {
+// undoWrite undoes the writes from an offset on, which could not be synced. It zeroes them, so that later
+// reads do not see them. REQUIRES: wmu.
+func (s *Store) undoWrite(cause error, from int64) error {
 	f, err := s.files.Acquire(s.active.file)
 	if err == nil {
 		_, err = f.WriteAt(make([]byte, s.written-from), from)
@@ -104,9 +103,9 @@ func (s *Store) takeBack(cause error, from int64) error {
 	return s.undo(cause)
 }
 
-// short reports whether the state in memory is behind what is on the disk, because
-// the system was short of something when it had to be looked at.
-func (s *Store) short() error {
+// shortage returns ErrFull if the state in memory is out of date, because a resource shortage has made a read
+// from disk fail.
+func (s *Store) shortage() error {
 	if b := s.broken.Load(); b != nil && vfs.Short(*b) {
 		return fmt.Errorf("%w: %w", store.ErrFull, *b)
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Some disks say only when they sync that there is no room, and the system has dropped
-// what was written by then. The stream goes on when there is room again; after a power
-// cut all that was acknowledged is there, and nothing that was refused. [J-70]
-func TestSyncWithoutRoom(t *testing.T) {
+// Some file systems report a full disk only at sync, when the kernel has dropped the written data. The
+// stream resumes when there is space again; after a power loss it has all that was acknowledged, and
+// nothing that was refused. [J-70]
+func TestSyncWithoutSpace(t *testing.T) {
 	for _, level := range []SyncLevel{SyncAlways, SyncInterval} {
 		for _, cause := range []error{vfs.ErrNoSpace, syscall.EDQUOT} {
 			disk := vfs.NewMem()
@@ -46,25 +46,25 @@ func TestSyncWithoutRoom(t *testing.T) {
 			for round := range 3 {
 				for i := range 20 {
 					if err := put(fmt.Sprint(round, " with room ", i)); err != nil {
-						t.Fatalf("%v, round %d: with room: %v", level, round, err)
+						t.Fatalf("%v, round %d: with space: %v", level, round, err)
 					}
 				}
 				full = true
 				for i := range 20 {
 					if err := put(fmt.Sprint(round, " without room ", i)); err != nil && !errors.Is(err, store.ErrFull) {
-						t.Fatalf("%v, round %d: without room: %v", level, round, err)
+						t.Fatalf("%v, round %d: without space: %v", level, round, err)
 					}
 				}
 				if err := s.Sync(); level == SyncInterval && !errors.Is(err, store.ErrFull) {
-					t.Fatalf("a sync without room: %v", err)
+					t.Fatalf("a sync without space: %v", err)
 				}
 				full = false
 			}
 			if err := put("the last one"); err != nil {
-				t.Fatalf("%v: with room again: %v", level, err)
+				t.Fatalf("%v: with space again: %v", level, err)
 			}
 			if err := s.Sync(); err != nil {
-				t.Fatalf("%v: a sync with room again: %v", level, err)
+				t.Fatalf("%v: a sync with space again: %v", level, err)
 			}
 			after, err := Open(Options{FS: disk.Crash(rand.New(rand.NewPCG(1, 2))), Dir: "x", Sync: level})
 			if err != nil {
@@ -161,7 +161,7 @@ func TestOutOfDescriptors(t *testing.T) {
 }
 
 // An acknowledgement is not kept without the removal of its message, for which there was no
-// room a moment before: the message would stay for good. [J-70]
+// space a moment before: the message would stay for good. [J-70]
 func TestSpoiledBatch(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
@@ -198,14 +198,14 @@ func TestSpoiledBatch(t *testing.T) {
 		c.Ack(1, false)
 		_, removed = s.Remove(1, false)
 		faults.SetHook(nil)
-		if _, err := s.Maintain(0); err != nil { // it writes down how things are, since the disk was full
+		if _, err := s.Maintain(0); err != nil { // it writes a checkpoint, since the disk was full
 			t.Error(err)
 		}
 		return removed, end()
 	}
 	commit := func() error { return s.Commit(2) }
 	if removed, committed := acknowledge(true, commit); !errors.Is(removed, store.ErrFull) || !errors.Is(committed, store.ErrFull) {
-		t.Errorf("removed: %v, committed: %v; want no room for either", removed, committed)
+		t.Errorf("removed: %v, committed: %v; want no space for either", removed, committed)
 	}
 	if n, pending := s.State().Messages, c.State().NumPending(); n != 1 || pending != 1 {
 		t.Errorf("%d messages, %d wait for acknowledgement; want both as before", n, pending)
@@ -220,7 +220,7 @@ func TestSpoiledBatch(t *testing.T) {
 		t.Fatalf("after a stop %d wait for acknowledgement, %v", c.State().NumPending(), err)
 	}
 	if err := errors.Join(acknowledge(false, commit)); err != nil || s.State().Messages != 0 || c.State().NumPending() != 0 {
-		t.Errorf("with room: %v, state %+v", err, s.State())
+		t.Errorf("with space: %v, state %+v", err, s.State())
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)

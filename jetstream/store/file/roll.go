@@ -13,7 +13,7 @@ import (
 // a bit for each of its sequences once a message is removed.
 const MaxGap = 1 << 16
 
-// EndSegment has the next change begin a new segment. It does nothing while changes are uncommitted.
+// EndSegment makes the next change start a new segment. It does nothing while changes are uncommitted.
 func (s *Store) EndSegment() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -28,7 +28,7 @@ func (s *Store) EndSegment() error {
 func (s *Store) roll() error {
 	h := format.Header{
 		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.stream, ID: 1, Base: s.next,
-		Created: time.Now().UnixNano(), Boot: s.opt.FS.Boot(), Room: s.opt.SegmentBytes,
+		Created: time.Now().UnixNano(), Boot: s.opt.FS.Boot(), SegmentBytes: s.opt.SegmentBytes,
 	}
 	if n := len(s.segs); n > 0 {
 		last := s.segs[n-1]
@@ -37,7 +37,7 @@ func (s *Store) roll() error {
 	for _, g := range s.trash {
 		h.ID = max(h.ID, g.head.Last+1)
 	}
-	h.ID = max(h.ID, s.taken+1)
+	h.ID = max(h.ID, s.maxUnusableID+1)
 	h.Last = h.ID
 	g, err := s.createSegment(&h, format.SegmentName(h.ID))
 	if err != nil {
@@ -48,7 +48,7 @@ func (s *Store) roll() error {
 	s.active = g
 	s.tail.buf, s.tail.off = s.tail.buf[:0], g.end
 	s.mu.Unlock()
-	s.written, s.synced, s.room = g.end, g.end, g.end
+	s.written, s.synced, s.allocated = g.end, g.end, g.end
 	return s.snapshotConsumers()
 }
 
@@ -68,7 +68,7 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = f.WriteAt(append(h.Encode(), zeros[:sealRoom]...), 0)
+	_, err = f.WriteAt(append(h.Encode(), zeros[:paddingBytes]...), 0)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -101,11 +101,11 @@ func (s *Store) seal() error {
 	defer s.mu.Unlock()
 	s.active = nil
 	s.tail.buf = s.tail.buf[:0]
-	if s.room > g.end {
-		// Only space is at stake: the end is known without it. Some room stays, which
-		// identifies a segment that was cut.
+	if s.allocated > g.end {
+		// Only space is at stake: the end is known without it. Some padding stays, by which a truncated
+		// segment is recognized.
 		if f, err := s.files.Acquire(g.file); err == nil {
-			_ = f.Truncate(g.end + sealRoom)
+			_ = f.Truncate(g.end + paddingBytes)
 			s.files.Release(g.file)
 		}
 	}

@@ -42,9 +42,9 @@ type segment struct {
 	ents []format.Position
 	ids  []subjects.ID
 	idx  *index
-	// kept is set when a part is damaged: compaction then keeps the file aside.
-	kept bool
-	// missed is set when a message could not be read that other copies have.
+	// damaged is set when a part does not verify. The file is then quarantined instead of being removed.
+	damaged bool
+	// missed is set when a message could not be read that other replicas have.
 	missed bool
 	// overhead is what a compaction had to keep besides messages, bytes.
 	overhead int64
@@ -169,8 +169,8 @@ func (g *segment) locate(seq uint64) (off int64, err error) {
 	return e.Off(), nil
 }
 
-// findSegment returns the place of the segment that holds seq, or of the first one
-// behind it; len(segs) if there is none.
+// findSegment returns the place of the segment that holds seq, or of the first one after it; len(segs) if
+// there is none.
 func (s *Store) findSegment(seq uint64) int {
 	return sort.Search(len(s.segs), func(i int) bool { return s.segs[i].lastSeq >= seq })
 }

@@ -1,4 +1,3 @@
-// Package seqset is a set of sequences, such as those of a stream's messages that are lost.
 package file
 
 import (
@@ -8,7 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// seqSet keeps sequences as sorted, separate ranges: few of them. The zero Set is empty.
+// seqSet is a set of sequences, such as those of lost messages. It keeps them as sorted, disjoint ranges,
+// of which it expects few. The zero value is empty.
 type seqSet struct {
 	Ranges []store.SeqRange
 	Count  uint64 // of sequences

@@ -22,12 +22,12 @@ type Store struct {
 
 	lastSync atomic.Int64 // Unix nanoseconds
 	compress atomic.Bool  // see SetCompress
-	// broken is why the state in memory cannot be trusted for writing any more:
-	// the disk did not answer when it had to be looked at for a removal.
-	broken    atomic.Pointer[error]
-	recovery  Recovery
-	maintains sync.Mutex // one Maintain at a time
-	firstSeen struct {
+	// broken is why the state in memory cannot be trusted for writing: a read that a removal needed has
+	// failed.
+	broken     atomic.Pointer[error]
+	recovery   Recovery
+	maintainMu sync.Mutex // one Maintain at a time
+	firstSeen  struct {
 		mu   sync.Mutex
 		seq  uint64
 		time time.Time
@@ -35,7 +35,7 @@ type Store struct {
 
 		undone uint64 // of the store, when it was read
 	}
-	undone atomic.Uint64 // how often changes were taken back
+	undone atomic.Uint64 // how often changes were rolled back
 
 	// Guarded by wmu: the writing side.
 	wmu     sync.Mutex
@@ -43,29 +43,30 @@ type Store struct {
 	closed  bool
 	written int64 // up to here the active segment is written
 	synced  int64 // up to here it is on stable storage
-	stale   bool  // what is written and not synced has to be written anew
-	// behindhand is what other segments have not synced.
-	behindhand []unsynced
-	room       int64 // up to here it is filled with zeros in advance
-	batch      batch
-	ahead      []batchAhead // not agreed on, oldest first
-	builder    indexBuilder
-	scratch    []byte // compression
-	meta       store.Record
-	peek       readAhead // of the messages at the front, which limits remove
+	stale   bool  // a sync has failed: the unsynced part must be written again
+	// unsyncedParts are the parts of earlier segments that are not synced.
+	unsyncedParts []unsynced
+	allocated     int64 // up to here it is filled with zeros in advance
+	batch         batch
+	uncommitted   []uncommittedBatch // not committed by Raft, oldest first
+	builder       indexBuilder
+	scratch       []byte // compression
+	meta          store.Record
+	peek          readAhead // of the messages at the front, which limits remove
 
-	tight   bool  // the disk was full: what can go does so with the next checkpoint
-	spoiled error // why a change of this batch could not be made, see spoil
+	diskFull bool  // the disk was full: the next checkpoint frees what it can
+	spoiled  error // why a change of this batch could not be made, see spoil
 
 	// shortened: recovery has ended the log before the end of what is on disk.
 	shortened bool
 
-	// ask reads a message from another copy; immutable once the store is used, nil without copies.
-	ask    func(seq uint64, into *store.Record) error
-	rounds int // of Maintain, which maintains guards
+	// fetch reads a message from another replica. It is immutable once the store is used, and nil without
+	// replicas.
+	fetch  func(seq uint64, into *store.Record) error
+	rounds int // calls of Maintain; guarded by maintainMu
 
-	committed int64 // log since the start, bytes
-	looked    int64 // committed at the last look of tidy
+	loggedTotal  int64 // bytes logged since Open
+	loggedAtTidy int64 // loggedTotal at the last call of tidy
 
 	// recovering: the log is being replayed, and what is missing may yet turn out
 	// to have been removed.
@@ -102,20 +103,20 @@ type state struct {
 	changed   []*consumer // since the last commit; some may be listed twice
 	// snapshotAt is the first segment whose consumer frames are still needed,
 	// logged how much log there is since.
-	snapshotAt uint64
-	logged     int64
-	ageFrom    uint64 // no message below has to be looked at for max_age
-	checkpoint position64
-	behind     int64      // bytes of log behind the checkpoint
-	trash      []*segment // without a live message; the next checkpoint frees them
-	taken      uint64     // highest number of a file that is no use
-	used       bool       // something was ever stored or skipped
-	healed     uint64     // the last damaged segment that was tried to heal, 0 to begin anew
-	miscounted bool       // a damaged message was removed, and its subject was not known
+	snapshotAt      uint64
+	logged          int64
+	ageFrom         uint64 // no message below has to be looked at for max_age
+	checkpoint      logPosition
+	sinceCheckpoint int64      // bytes of log after the checkpoint
+	trash           []*segment // without a live message; the next checkpoint frees them
+	maxUnusableID   uint64     // highest number of an unusable segment, which must not be reused
+	used            bool       // something was ever stored or skipped
+	lastRepaired    uint64     // the last segment whose repair was tried, 0 to start over
+	miscounted      bool       // a damaged message was removed, and its subject was not known
 }
 
-// position64 is a place in the log.
-type position64 struct {
+// logPosition is a place in the log.
+type logPosition struct {
 	segment uint64
 	off     int64
 }
@@ -134,7 +135,7 @@ type batch struct {
 	removed []uint64
 	erase   []erasure
 	lost    seqSet // found unreadable since the last commit
-	settled seqSet // were lost, and nobody misses them any more
+	settled seqSet // no longer to be listed as lost
 }
 
 // erasure is a message to blank once its removal is durable.
@@ -142,7 +143,7 @@ type erasure struct {
 	seg  *segment
 	off  int64
 	void format.Void
-	// again: it was tried, and the disk may not have it.
+	// again is set if an earlier attempt has failed, and may not have reached the disk.
 	again bool
 }
 
@@ -214,7 +215,7 @@ func (s *Store) retire(g *segment) {
 // path returns the path of a file of this stream.
 func (s *Store) path(name string) string { return path.Join(s.opt.Dir, name) }
 
-// Identity returns what all copies of the stream have in common, and no other stream.
+// Identity returns the number that all replicas of the stream share, and no other stream has.
 func (s *Store) Identity() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -227,7 +228,7 @@ func (s *Store) writable() error {
 		return store.ErrClosed
 	}
 	if s.failed == nil {
-		if err := s.short(); err != nil {
+		if err := s.shortage(); err != nil {
 			return err // until the next commit
 		}
 		if b := s.broken.Load(); b != nil {
@@ -240,8 +241,8 @@ func (s *Store) writable() error {
 	return nil
 }
 
-// breaks makes the stream read only because of a failed read. It gives err back.
-func (s *Store) breaks(err error) error {
+// markBroken makes the stream read only because of a failed read. It returns err.
+func (s *Store) markBroken(err error) error {
 	s.broken.CompareAndSwap(nil, &err)
 	return err
 }
@@ -263,19 +264,18 @@ func (s *Store) readLocked(f func()) {
 	f()
 }
 
-// Close implements store.Stream. After a failed commit it leaves the disk as it
-// is: what is there is for recovery to judge. That is an error only if more was
-// staged since.
+// Close implements store.Stream. After a failed commit it leaves the disk as it is: recovery decides what
+// counts. That is an error only if more was staged since.
 func (s *Store) Close() error {
-	s.maintains.Lock()
-	defer s.maintains.Unlock()
+	s.maintainMu.Lock()
+	defer s.maintainMu.Unlock()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if s.closed {
 		return nil
 	}
 	err := s.writable()
-	if err == nil && (len(s.ahead) > 0 || s.spoiled != nil) {
+	if err == nil && (len(s.uncommitted) > 0 || s.spoiled != nil) {
 		err = s.rollback()
 	}
 	if err == nil {
@@ -313,11 +313,11 @@ func (s *Store) closeClean() error {
 	return s.writeCheckpoint()
 }
 
-// unchanged reports whether the checkpoint on disk says all that a new one would:
-// a server with many streams that rest stops and starts without writing.
+// unchanged reports whether the checkpoint on disk is up to date, so that a server with many idle streams
+// stops and starts without writing.
 func (s *Store) unchanged() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.recovery.Clean && s.checkpoint.segment > 0 && s.checkpoint == s.endLocked() &&
-		s.behind == 0 && len(s.trash) == 0 && s.batch.lost.Count == 0
+		s.sinceCheckpoint == 0 && len(s.trash) == 0 && s.batch.lost.Count == 0
 }

@@ -37,8 +37,8 @@ func (g *segment) holdsRemoved() bool {
 // more that was removed before the pass began, except for damaged files. After an error it may be
 // called again.
 func (s *Store) Sweep(w *Sweep) (done bool, err error) {
-	s.maintains.Lock()
-	defer s.maintains.Unlock()
+	s.maintainMu.Lock()
+	defer s.maintainMu.Unlock()
 	plan, err := s.planSweep(w)
 	if errors.Is(err, store.ErrUncommitted) && s.opt.Drain != nil {
 		resume := s.opt.Drain()
@@ -65,15 +65,15 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 	return len(plan) == 0, nil
 }
 
-// planSweep returns the next segments to rewrite, together with a checkpoint as Maintain needs it. The
-// checkpoint also removes the segments in the trash.
-func (s *Store) planSweep(w *Sweep) ([]compactee, error) {
+// planSweep returns the next segments to rewrite, and writes a checkpoint for the same reason as Maintain.
+// The checkpoint also removes the segments in the trash.
+func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.writable(); err != nil {
 		return nil, err
 	}
-	if s.batch.dirty || len(s.ahead) > 0 || s.opt.Replicated && len(s.changed) > 0 || s.spoiled != nil {
+	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changed) > 0 || s.spoiled != nil {
 		return nil, store.ErrUncommitted
 	}
 	s.mu.RLock()
@@ -93,12 +93,12 @@ func (s *Store) planSweep(w *Sweep) ([]compactee, error) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	var plan []compactee
+	var plan []compactionInput
 	size := int64(0)
 	for _, g := range s.segs {
 		if size < defaultBudget && w.wants(g) {
 			size += g.end
-			plan = append(plan, compactee{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor})
+			plan = append(plan, compactionInput{seg: g, dead: slices.Clone(g.dead), erased: g.erased, floor: s.floor})
 		}
 	}
 	return plan, nil
@@ -106,5 +106,5 @@ func (s *Store) planSweep(w *Sweep) ([]compactee, error) {
 
 // wants reports whether the pass has yet to rewrite a segment.
 func (w *Sweep) wants(g *segment) bool {
-	return g.lastSeq >= w.from && g.base < w.below && !g.kept && g.holdsRemoved()
+	return g.lastSeq >= w.from && g.base < w.below && !g.damaged && g.holdsRemoved()
 }

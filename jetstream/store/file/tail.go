@@ -15,9 +15,9 @@ func trailingZeros(b []byte) int64 {
 	return int64(len(b) - n)
 }
 
-// cutTail finds the end of the log in its last segment: behind the last commit.
-// What follows was never acknowledged. It is not applied, and it stays on disk,
-// because the next batch starts a new segment. [J-65] [J-67]
+// cutTail finds the end of the log in its last segment: after the last commit. What follows was never
+// acknowledged. It is not applied, and it stays on disk, because the next batch starts a new segment.
+// [J-65] [J-67]
 func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name string) {
 	n := lastCommit(sc.Frames)
 	if n > 0 && r.tornBatch(sc, n-1) {
@@ -58,23 +58,23 @@ func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name str
 		tornEnd = max(tornEnd, sc.Rest.End())
 	}
 	sc.Frames = sc.Frames[:n]
-	room := uint64(max(g.head.Room-g.end, 0)) / format.MinMessageSize
+	capacity := uint64(max(g.head.SegmentBytes-g.end, 0)) / format.MinMessageSize
 	cut := g.level() == SyncAlways && r.cutOff(sc.Rest, tornEnd, size)
-	alive := r.isAlive(g)
+	sameBoot := r.isSameBoot(g)
 	switch {
 	case cut:
-		// There was room behind the log when it was written. Either the file
-		// has been cut, and acknowledged messages with it, or the batch at its
-		// end was not synced and got to disk without that room. [J-67]
-		skip += room
-	case g.level() != SyncAlways && !alive:
+		// The log was followed by zeros when it was written. Either the file was truncated, losing
+		// acknowledged messages, or the final batch was not synced and reached the disk without those
+		// zeros. [J-67]
+		skip += capacity
+	case g.level() != SyncAlways && !sameBoot:
 		// Power was lost: messages that were acknowledged early may be gone,
 		// and their sequences must not be used again. [J-67]
-		skip += room + maxBatch
+		skip += capacity + maxBatch
 	case g.level() == SyncAsync:
 		// The process was killed with acknowledged messages in memory. [J-67]
 		skip += asyncBytes/format.MinMessageSize + maxBatch
-	case alive && whole && r.interrupted(tornEnd, sc.Rest):
+	case sameBoot && whole && r.interrupted(tornEnd, sc.Rest):
 		skip = 0
 	}
 	if tornEnd > g.end || cut {
@@ -83,14 +83,14 @@ func (r *recoverer) cutTail(g *segment, sc *format.Scanned, size int64, name str
 	r.report.Skipped = skip
 }
 
-// isAlive reports whether the machine has been up since the segment was begun: nothing that was written
-// is gone.
-func (r *recoverer) isAlive(g *segment) bool {
+// isSameBoot reports whether the system has not rebooted since the segment was started, in which case no
+// written data is lost.
+func (r *recoverer) isSameBoot(g *segment) bool {
 	return g.head.Boot != 0 && g.head.Boot == r.s.opt.FS.Boot()
 }
 
-// memoryPage is the smallest piece that a system copies of a write: one during
-// which the process is killed ends at such a border.
+// memoryPage is the unit in which the kernel copies a write: a write that a kill interrupts ends at a page
+// boundary.
 const memoryPage = 4096
 
 // interrupted reports whether the log ends as a kill in the middle of a write leaves
@@ -113,10 +113,10 @@ func (r *recoverer) interrupted(end int64, rest format.Span) bool {
 	return rest.Off+int64(n) > border && (format.Frame(head).Kind() != format.KindCommit || n == format.CommitSize)
 }
 
-// cutOff reports whether a segment's file ends where there should be room: right
-// behind its contents, or within what its last frame says it has.
+// cutOff reports whether a segment's file was truncated: it ends right after its contents, without padding,
+// or within its last frame.
 func (r *recoverer) cutOff(rest format.Span, end, size int64) bool {
-	if size-end < sealRoom {
+	if size-end < paddingBytes {
 		return true
 	}
 	if rest.Size < format.FrameHead {

@@ -2,9 +2,8 @@ package file
 
 import "github.com/midge-nats/midge/jetstream/store"
 
-// restBytes of log between two looks are so few that nothing has to be kept in
-// memory for them.
-const restBytes = 64 << 10
+// idleBytes is the most log that a stream may write between two calls of tidy and still count as idle.
+const idleBytes = 64 << 10
 
 // tidy frees what a busy stream keeps in memory, when it has been quiet since the last
 // call: its newest messages, scratch space, cached pages, open files. A server may have
@@ -19,24 +18,23 @@ func (s *Store) tidy() {
 	if s.closed || s.batch.dirty || s.failed != nil {
 		return
 	}
-	moved := s.committed - s.looked
-	s.looked = s.committed
-	if moved > restBytes {
+	moved := s.loggedTotal - s.loggedAtTidy
+	s.loggedAtTidy = s.loggedTotal
+	if moved > idleBytes {
 		return
 	}
 	s.mu.Lock()
 	s.scratch, s.meta, s.builder, s.peek = nil, store.Record{}, indexBuilder{}, readAhead{}
-	if cap(s.tail.buf) > restBytes && (s.active == nil || s.written == s.active.end) {
+	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.written == s.active.end) {
 		s.tail = tail{off: s.written}
 	}
 	s.mu.Unlock()
-	if s.synced == s.written { // else the next sync has to hear of errors
+	if s.synced == s.written { // otherwise the next sync needs the open file to see write errors
 		s.files.Tidy()
 	}
 }
 
-// CloseIdleFiles closes the files that nobody reads now. They are opened again when they are
-// wanted.
+// CloseIdleFiles closes the files that are not being read. They are reopened on demand.
 func (s *Store) CloseIdleFiles() {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()

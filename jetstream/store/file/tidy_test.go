@@ -8,7 +8,7 @@ import (
 )
 
 // A server opens all its streams before it serves any. With thousands of them it would run out of
-// descriptors if each kept its files open until then. Whoever wants them opens them again.
+// descriptors if each kept its files open until then. They are reopened on demand.
 func TestCloseIdleFiles(t *testing.T) {
 	disk := vfs.NewMem()
 	for i := range uint64(3) {

@@ -80,9 +80,9 @@ func FrameLen(b []byte) int {
 	return int(n)
 }
 
-// names reports whether frames of this kind name subjects or consumers: an encrypted segment
+// hasNames reports whether frames of this kind name subjects or consumers: an encrypted segment
 // encrypts them.
-func (k Kind) names() bool {
+func (k Kind) hasNames() bool {
 	switch k {
 	case KindMessage, KindPurge, KindConsumer, KindSnapshot, KindForget:
 		return true

@@ -67,7 +67,7 @@ func FuzzDecode(f *testing.F) {
 func FuzzHeader(f *testing.F) {
 	f.Add(uint64(1), uint64(2), uint64(3), uint32(4), int64(5))
 	f.Fuzz(func(t *testing.T, id, base, stream uint64, generation uint32, end int64) {
-		in := Header{ID: max(id, 1), Last: max(id, 1), Base: max(base, 1), Stream: stream, Generation: generation, End: max(end, 0), Cipher: ChaCha, key: keyHint{1, 2}, Room: 9}
+		in := Header{ID: max(id, 1), Last: max(id, 1), Base: max(base, 1), Stream: stream, Generation: generation, End: max(end, 0), Cipher: ChaCha, key: keyHint{1, 2}, SegmentBytes: 9}
 		out, healthy, err := DecodeHeader(in.Encode())
 		if err != nil || !healthy || out != in {
 			t.Fatalf("%+v came back as %+v, %v, %v", in, out, healthy, err)

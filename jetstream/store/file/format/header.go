@@ -42,20 +42,20 @@ var segmentMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'S', 'E', 'G'}
 
 // Header is the decoded header of a segment.
 type Header struct {
-	Cipher      Cipher
-	Level       uint8
-	Generation  uint32
-	Stream      uint64
-	ID          uint64
-	Last        uint64
-	Base        uint64
-	Previous    uint64
-	PreviousEnd int64
-	Created     int64
-	End         int64
-	Boot        uint64
-	Room        int64
-	key         keyHint
+	Cipher       Cipher
+	Level        uint8
+	Generation   uint32
+	Stream       uint64
+	ID           uint64
+	Last         uint64
+	Base         uint64
+	Previous     uint64
+	PreviousEnd  int64
+	Created      int64
+	End          int64
+	Boot         uint64
+	SegmentBytes int64
+	key          keyHint
 }
 
 // Why the header of a segment cannot be used.
@@ -77,7 +77,7 @@ func (h *Header) Encode() []byte {
 	}
 	b = append(b, h.key[:]...)
 	b = binary.LittleEndian.AppendUint64(b, h.Boot)
-	b = binary.LittleEndian.AppendUint64(b, uint64(h.Room))
+	b = binary.LittleEndian.AppendUint64(b, uint64(h.SegmentBytes))
 	b = append(b, make([]byte, 12)...)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	return append(b, b...)
@@ -119,10 +119,10 @@ func decodeHeaderCopy(b []byte) (h Header, err error) {
 		Cipher: Cipher(b[10]), Level: b[11], Generation: binary.LittleEndian.Uint32(b[12:]),
 		Stream: u(16), ID: u(24), Last: u(32), Base: u(40), Previous: u(48), PreviousEnd: int64(u(56)),
 		Created: int64(u(64)), End: int64(u(72)),
-		key: keyHint(b[80:128]), Boot: u(128), Room: int64(u(136)),
+		key: keyHint(b[80:128]), Boot: u(128), SegmentBytes: int64(u(136)),
 	}
 	if h.Cipher >= cipherEnd || h.ID == 0 || h.Last < h.ID || h.Base == 0 || h.Previous >= h.ID ||
-		h.End < 0 || h.PreviousEnd < 0 || h.Room < 0 {
+		h.End < 0 || h.PreviousEnd < 0 || h.SegmentBytes < 0 {
 		return h, ErrHeader
 	}
 	return h, nil

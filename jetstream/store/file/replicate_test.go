@@ -14,109 +14,109 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// agreement is a stream with two copies, and all changes that they have agreed on.
-type agreement struct {
-	rng    *rand.Rand
-	disks  [2]*vfs.Mem
-	copies [2]*Store
-	opts   [2]Options
-	leader int
-	runner *storetest.Runner
+// replicaPair is a stream with two replicas, and their committed changes.
+type replicaPair struct {
+	rng      *rand.Rand
+	disks    [2]*vfs.Mem
+	replicas [2]*Store
+	opts     [2]Options
+	leader   int
+	runner   *storetest.Runner
 
-	log   []agreedChange // agreed on; the nth has index n+1
-	ahead []agreedChange // of the leader
-	backs int            // how many were taken back
+	log         []logEntry // committed; the nth has index n+1
+	uncommitted []logEntry // of the leader
+	rollbacks   int        // changes that were rolled back
 }
 
-type agreedChange struct {
+type logEntry struct {
 	changes []byte
-	model   *storetest.Model // behind it
+	model   *storetest.Model // the state after the changes
 }
 
-func (a *agreement) open(i int) error {
+func (a *replicaPair) open(i int) error {
 	o := a.opts[i]
 	o.FS, o.Dir, o.Identity = a.disks[i], "x", 7
 	s, err := Open(o)
 	if err == nil && len(s.Recovery().Damage) > 0 {
 		err = fmt.Errorf("damage: %v", s.Recovery().Damage)
 	}
-	a.copies[i] = s
+	a.replicas[i] = s
 	return err
 }
 
-// agreed returns the model behind the nth change.
-func (a *agreement) agreed(n int) *storetest.Model {
+// modelAt returns the model after the nth change.
+func (a *replicaPair) modelAt(n int) *storetest.Model {
 	if n == 0 {
 		return storetest.NewModel(1, store.FileMsgBytes)
 	}
 	return a.log[n-1].model.Clone()
 }
 
-// lead has a copy lead, when it has everything that was agreed on.
-func (a *agreement) lead(i int) error {
+// lead makes a replica the leader, once it has applied all committed changes.
+func (a *replicaPair) lead(i int) error {
 	if err := a.follow(i); err != nil {
 		return err
 	}
-	a.leader, a.ahead = i, nil
-	m := a.agreed(len(a.log))
-	a.runner = storetest.NewRunner(a.rng.Uint64(), a.copies[i], m)
+	a.leader, a.uncommitted = i, nil
+	m := a.modelAt(len(a.log))
+	a.runner = storetest.NewRunner(a.rng.Uint64(), a.replicas[i], m)
 	a.runner.Clock = max(a.runner.Clock, m.LastTime)
-	return a.copies[i].SetLimits(m.Limits)
+	return a.replicas[i].SetLimits(m.Limits)
 }
 
-// follow has a copy do what it has not done yet.
-func (a *agreement) follow(i int) error {
-	s := a.copies[i]
+// follow makes a replica apply the committed changes that it lacks.
+func (a *replicaPair) follow(i int) error {
+	s := a.replicas[i]
 	for n := int(s.State().Applied); n < len(a.log); n++ {
 		if err := s.Apply(uint64(n+1), a.log[n].changes, func(*store.Record) {}); err != nil {
-			return fmt.Errorf("redo %d: %w", n+1, err)
+			return fmt.Errorf("apply %d: %w", n+1, err)
 		}
 	}
-	return a.agreed(len(a.log)).Check(s)
+	return a.modelAt(len(a.log)).Check(s)
 }
 
-func (a *agreement) step() error {
-	s := a.copies[a.leader]
+func (a *replicaPair) step() error {
+	s := a.replicas[a.leader]
 	switch k := a.rng.IntN(40); {
 	case k < 22:
 		return a.runner.Step()
 	case k < 30: // the end of a turn
-		index := uint64(len(a.log) + len(a.ahead) + 1)
+		index := uint64(len(a.log) + len(a.uncommitted) + 1)
 		changes, err := s.Changes(index)
 		if err != nil || changes == nil {
 			return err
 		}
-		a.ahead = append(a.ahead, agreedChange{changes, a.runner.Model.Clone()})
-	case k < 34: // some of it is agreed on
-		n := a.rng.IntN(len(a.ahead) + 1)
-		a.log = append(a.log, a.ahead[:n]...)
-		a.ahead = a.ahead[n:]
+		a.uncommitted = append(a.uncommitted, logEntry{changes, a.runner.Model.Clone()})
+	case k < 34: // some changes are committed
+		n := a.rng.IntN(len(a.uncommitted) + 1)
+		a.log = append(a.log, a.uncommitted[:n]...)
+		a.uncommitted = a.uncommitted[n:]
 		if err := s.Release(uint64(len(a.log))); err != nil {
-			return fmt.Errorf("release: %w", err)
+			return fmt.Errorf("write committed: %w", err)
 		}
 		return a.follow(1 - a.leader)
 	case k < 35:
-		for _, s := range a.copies {
+		for _, s := range a.replicas {
 			if _, err := s.Maintain(0); err != nil {
 				return err
 			}
 		}
 		if len(a.log)%2 == 0 {
-			return sweepAll(a.copies[1-a.leader])
+			return sweepAll(a.replicas[1-a.leader])
 		}
 	case k < 36: // the other one leads now
-		a.backs += len(a.ahead)
+		a.rollbacks += len(a.uncommitted)
 		if err := s.Rollback(); err != nil {
 			return fmt.Errorf("rollback: %w", err)
 		}
-		if err := a.agreed(len(a.log)).Check(s); err != nil {
+		if err := a.modelAt(len(a.log)).Check(s); err != nil {
 			return fmt.Errorf("rolled back: %w", err)
 		}
 		return a.lead(1 - a.leader)
 	case k < 37: // one loses its power, and with it some of what was not synced
 		i := a.rng.IntN(2)
 		if a.rng.IntN(2) == 0 {
-			if err := a.copies[i].Sync(); err != nil {
+			if err := a.replicas[i].Sync(); err != nil {
 				return err
 			}
 		}
@@ -124,8 +124,8 @@ func (a *agreement) step() error {
 		if err := a.open(i); err != nil {
 			return err
 		}
-		n := int(a.copies[i].State().Applied)
-		if err := a.agreed(n).Check(a.copies[i]); err != nil {
+		n := int(a.replicas[i].State().Applied)
+		if err := a.modelAt(n).Check(a.replicas[i]); err != nil {
 			return fmt.Errorf("opened at %d of %d: %w", n, len(a.log), err)
 		}
 		if i == a.leader {
@@ -148,15 +148,15 @@ func sweepAll(s *Store) (err error) {
 	return err
 }
 
-// Copies that do the leader's changes are equal to it, whatever it has taken back, and
-// however each keeps what it has. They come back from a crash with what they have done.
-func TestCopiesAgree(t *testing.T) {
+// Followers that apply the leader's changes equal the leader, whatever it has rolled back and whatever
+// their storage options are. After a crash they recover the state of their applied index.
+func TestReplicasStayEqual(t *testing.T) {
 	from, to := testutil.Seeds(60)
 	names := []string{"interval", "s2", "aes", "always", "chacha"}
-	backs, changes := 0, 0
+	rollbacks, changes := 0, 0
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
-		a := &agreement{rng: rand.New(rand.NewPCG(seed, 9)), disks: [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}}
+		a := &replicaPair{rng: rand.New(rand.NewPCG(seed, 9)), disks: [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}}
 		for i := range a.opts {
 			a.opts[i] = variants[names[(int(seed)+i*int(seed/5))%len(names)]]
 			a.opts[i].Replicated = true
@@ -174,22 +174,22 @@ func TestCopiesAgree(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
-		backs, changes = backs+a.backs, changes+len(a.log)
+		rollbacks, changes = rollbacks+a.rollbacks, changes+len(a.log)
 	}
-	t.Logf("%d changes agreed on, %d taken back", changes, backs)
+	t.Logf("%d changes committed, %d rolled back", changes, rollbacks)
 }
 
-// leadAgain begins anew where the leader had to wait for what is ahead: the model does not.
-func (a *agreement) leadAgain() error {
-	if err := a.copies[a.leader].Rollback(); err != nil {
+// leadAgain restarts the leader after it had to wait for uncommitted changes, which the model never does.
+func (a *replicaPair) leadAgain() error {
+	if err := a.replicas[a.leader].Rollback(); err != nil {
 		return err
 	}
 	return a.lead(a.leader)
 }
 
-// What another server sends may be anything. It changes nothing then, and the copy goes on.
+// Another server may send anything. Malformed changes change nothing, and the replica stays usable.
 func TestHostileChanges(t *testing.T) {
-	a := &agreement{rng: rand.New(rand.NewPCG(1, 9)), disks: [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}}
+	a := &replicaPair{rng: rand.New(rand.NewPCG(1, 9)), disks: [2]*vfs.Mem{vfs.NewMem(), vfs.NewMem()}}
 	for i := range a.opts {
 		a.opts[i] = Options{Sync: SyncInterval, SegmentBytes: 4096}
 		if err := a.open(i); err != nil {
@@ -206,7 +206,7 @@ func TestHostileChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		changes, err := a.copies[0].Changes(uint64(len(a.log) + 1))
+		changes, err := a.replicas[0].Changes(uint64(len(a.log) + 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -219,11 +219,11 @@ func TestHostileChanges(t *testing.T) {
 			if len(bad) > 0 {
 				bad[a.rng.IntN(len(bad))] ^= byte(1 + a.rng.IntN(255))
 			}
-			if a.copies[1].Apply(uint64(len(a.log)+1), bad, func(*store.Record) {}) != nil {
+			if a.replicas[1].Apply(uint64(len(a.log)+1), bad, func(*store.Record) {}) != nil {
 				refused++
 				continue
 			}
-			// It makes sense, and says something else: begin with the right copy again.
+			// The changes are well formed but different: start over with a correct replica.
 			a.disks[1] = vfs.NewMem()
 			if err := a.open(1); err != nil {
 				t.Fatal(err)
@@ -232,8 +232,8 @@ func TestHostileChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		a.log = append(a.log, agreedChange{changes, a.runner.Model.Clone()})
-		if err := errors.Join(a.copies[0].Release(uint64(len(a.log))), a.follow(1)); err != nil {
+		a.log = append(a.log, logEntry{changes, a.runner.Model.Clone()})
+		if err := errors.Join(a.replicas[0].Release(uint64(len(a.log))), a.follow(1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -242,7 +242,7 @@ func TestHostileChanges(t *testing.T) {
 	}
 }
 
-// The time of the first message is not that of one which was taken back and had its sequence.
+// The time of the first message is not that of one which was rolled back and had its sequence.
 func TestFirstTimeAfterRollback(t *testing.T) {
 	s, err := Open(Options{FS: vfs.NewMem(), Dir: "x", Identity: 7, Replicated: true})
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// mend rewrites one damaged segment without its damaged parts, which a compaction
+// rewriteDamaged rewrites one damaged segment without its damaged parts, which a compaction
 // leaves alone. A copy of the file is kept.
-func (s *Store) mend(g *segment) error {
-	if !g.kept || g.file == nil {
+func (s *Store) rewriteDamaged(g *segment) error {
+	if !g.damaged || g.file == nil {
 		return nil
 	}
 	if err := s.keepCopy(g); err != nil {
@@ -42,15 +42,15 @@ func (s *Store) mend(g *segment) error {
 		return err
 	}
 	s.mu.Lock()
-	g.kept = false
-	run := []compactee{{seg: g, erased: g.erased, floor: s.floor}}
+	g.damaged = false
+	run := []compactionInput{{seg: g, erased: g.erased, floor: s.floor}}
 	run[0].dead = append(run[0].dead, g.dead...)
 	s.mu.Unlock()
 	c, err := s.newCompaction(run)
 	if err != nil {
 		return err
 	}
-	c.mending = true
+	c.repairing = true
 	if _, err := c.copySegment(run[0]); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *Store) keepCopy(g *segment) error {
 	}
 }
 
-// lostName returns what the nth file with a number is called that is kept for its damage.
+// lostName returns the name of the nth quarantined file of a segment.
 func lostName(id uint64, n int) string {
 	if n == 1 {
 		return format.LostPrefix + format.SegmentName(id)
@@ -93,9 +93,9 @@ func lostName(id uint64, n int) string {
 	return fmt.Sprintf("%s%d-%s", format.LostPrefix, n, format.SegmentName(id))
 }
 
-// setAside renames a damaged segment that is not needed any more. Those of the same
-// number that were set aside before stay.
-func (s *Store) setAside(id uint64) error {
+// quarantine renames a damaged segment that is no longer needed. Files of the same segment that were
+// quarantined earlier stay.
+func (s *Store) quarantine(id uint64) error {
 	names, err := s.opt.FS.List(s.opt.Dir)
 	if err != nil {
 		return err

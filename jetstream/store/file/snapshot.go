@@ -11,19 +11,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A copy that was away for long lacks changes that the others no longer have. It has a
-// part of the messages, though, since those never change: another copy's Image tells it
-// which of them are gone, and gives it the later ones. The copy does that in the place of
-// the changes, and is as of a change again with the last part, Image.End. Before that it
-// has applied 0: if it is interrupted, it begins with what it has got.
+// A replica that was offline for long needs log entries that the others have dropped. It still has some of
+// the messages, which never change, so another replica's Snapshot only tells it which of them were removed,
+// and sends the later ones. The last part, Snapshot.End, gives it an applied index again. Until then its
+// applied index is 0, and an interrupted transfer resumes from what it has received.
 
-// maxImageSpan is how many sequences one part may stretch over: the positions in a
+// maxSnapshotSpan is how many sequences one part may stretch over: the positions in a
 // segment are relative.
-const maxImageSpan = 1 << 28
+const maxSnapshotSpan = 1 << 28
 
-// Image is the state of a stream at one moment, for a copy that lacks a part of it. What is
-// removed afterwards is missing in it; the change that removes it, which the copy gets in
-// the end, finds nothing to do.
+// Image is the state of a stream at one log index, for a replica that is behind. Messages that are removed
+// afterwards are missing from it; the entry that removes them, which the replica applies later, has nothing
+// left to do.
 type Image struct {
 	s         *Store
 	state     format.Commit
@@ -32,12 +31,12 @@ type Image struct {
 	frames, changes []byte // memory of Messages, until End
 }
 
-// Image returns the state as of the last change. It fails with ErrAhead while something is
-// not agreed on, and with ErrLost if something is damaged here: another copy has it whole.
+// Image returns the state as of the last change. It fails with ErrUncommitted while changes are
+// uncommitted, and with ErrLost if a message is damaged here: another replica has it intact.
 func (s *Store) Image() (*Image, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.settled(); err != nil {
+	if err := s.checkShareable(); err != nil {
 		return nil, err
 	}
 	s.mu.RLock()
@@ -50,12 +49,12 @@ func (s *Store) Image() (*Image, error) {
 	return x, nil
 }
 
-// settled returns why the state cannot be shown to others now. REQUIRES: wmu.
-func (s *Store) settled() error {
+// checkShareable returns an error if the state cannot be sent to other replicas now. REQUIRES: wmu.
+func (s *Store) checkShareable() error {
 	if err := s.writable(); err != nil {
 		return err
 	}
-	if len(s.ahead) > 0 || s.batch.dirty || len(s.changed) > 0 {
+	if len(s.uncommitted) > 0 || s.batch.dirty || len(s.changed) > 0 {
 		return store.ErrUncommitted
 	}
 	if s.lost.Count > 0 {
@@ -67,20 +66,20 @@ func (s *Store) settled() error {
 // Next returns the sequence that the next message would have had.
 func (x *Image) Next() uint64 { return x.state.Next }
 
-// Gone returns which sequences from one on, and below another one, hold nothing, and the
-// sequence to go on with. RemoveGone takes them.
+// Gone returns the encoded ranges of sequences in [from, below) that hold no message, and the sequence to
+// continue with. The receiver passes them to ApplyRemoved.
 func (x *Image) Gone(from, below uint64) (gone []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.settled(); err != nil {
+	if err := s.checkShareable(); err != nil {
 		return nil, 0, err
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	c, last := s.cursor(nil), uint64(0)
 	below = min(below, x.state.Next)
-	for range maxLooks {
+	for range maxScanned {
 		if from >= below {
 			break
 		}
@@ -99,11 +98,11 @@ func (x *Image) Gone(from, below uint64) (gone []byte, next uint64, err error) {
 	return gone, min(from, below), nil
 }
 
-// maxLooks is how many messages Gone looks at: it keeps others waiting.
-const maxLooks = 1 << 15
+// maxScanned bounds the messages that one call of Removed visits, since it holds the locks.
+const maxScanned = 1 << 15
 
-// BeginImage notes on disk that the state is that of no change, before anything is removed that
-// belongs to it and is kept elsewhere: after a crash the copy must not go on without that.
+// BeginImage durably sets the applied index to 0. It is called before state that is kept outside the store
+// is removed, so that after a crash the replica does not resume without that state.
 func (s *Store) BeginImage() error {
 	if err := s.RemoveGone(nil); err != nil {
 		return err
@@ -111,11 +110,11 @@ func (s *Store) BeginImage() error {
 	return s.Sync()
 }
 
-// RemoveGone removes what another copy's image lacks, and leaves the state of no change.
+// RemoveGone removes the messages that another replica's snapshot lacks, and sets the applied index to 0.
 func (s *Store) RemoveGone(gone []byte) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if len(s.ahead) > 0 || s.batch.dirty {
+	if len(s.uncommitted) > 0 || s.batch.dirty {
 		return fmt.Errorf("remove what is gone: %w", store.ErrUncommitted)
 	}
 	if err := s.prepareToRemove(); err != nil {
@@ -147,23 +146,23 @@ func (s *Store) removeGoneLocked(gone []byte) error {
 	return s.writable()
 }
 
-// Messages returns those from a sequence on, as changes of about size bytes, and the
-// sequence to go on with. One message may be larger. The changes are valid until the next call.
+// Messages returns the messages from a sequence on, as changes of about size bytes, and the sequence to
+// continue with. One message may be larger. The changes are valid until the next call.
 //
-// While something is not agreed on it fails with ErrAhead, but only at a gap: messages never
-// change, a removal may be taken back.
+// While changes are uncommitted it fails with ErrUncommitted, but only at a gap: messages never change,
+// whereas a removal may be rolled back.
 func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	unsettled := s.settled()
+	unsettled := s.checkShareable()
 	if unsettled != nil && (!errors.Is(unsettled, store.ErrUncommitted) || s.lost.Count > 0) {
 		return nil, 0, unsettled
 	}
 	var r store.Record
 	frames, time := x.frames[:0], int64(0)
 	for next = from; next < x.state.Next && len(frames) < size; next = r.Seq + 1 {
-		seq, err := s.nextHere(nil, next, &r)
+		seq, err := s.nextLocal(nil, next, &r)
 		if unsettled != nil && (err != nil || seq != next) {
 			return nil, 0, unsettled
 		}
@@ -174,7 +173,7 @@ func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, er
 		if err != nil {
 			return nil, 0, fmt.Errorf("message %d: %w", seq, err)
 		}
-		if seq >= x.state.Next || seq-from > maxImageSpan {
+		if seq >= x.state.Next || seq-from > maxSnapshotSpan {
 			next = min(seq, x.state.Next)
 			break
 		}
@@ -185,7 +184,7 @@ func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, er
 	return x.changes, next, nil
 }
 
-// End returns the last changes, which bring the consumers.
+// End returns the last part of the snapshot, which holds the consumers.
 func (x *Image) End() []byte {
 	x.frames, x.changes = nil, nil
 	return append(format.AppendChangesHead(nil, x.s.stream, &x.state), x.consumers...)

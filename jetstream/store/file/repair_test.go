@@ -18,8 +18,8 @@ func appendOne(t *testing.T, s *Store, at int64) {
 	}
 }
 
-// A copy without its checkpoint and its first segment does not know what is missing. It begins anew,
-// rather than take that for removed and tell others so. [JC-114]
+// A replica without its checkpoint and its first segment does not know what is missing. It starts over,
+// rather than treat those messages as removed and tell other replicas so. [JC-114]
 func TestMissingFrontIsNotRemoved(t *testing.T) {
 	disk, m := smallStore(t, Options{Replicated: true}, true)
 	disk.Bytes("x/" + format.CheckpointName)[format.CheckpointHead] ^= 1
@@ -33,10 +33,10 @@ func TestMissingFrontIsNotRemoved(t *testing.T) {
 		}
 		var r store.Record
 		if err := s.LoadAgreed(m.Msgs[0].Seq, &r); !errors.Is(err, store.ErrNotFound) {
-			t.Errorf("another copy is told of a message that is missing: %v", err)
+			t.Errorf("another replica is told of a message that is missing: %v", err)
 		}
 		if st := s.State(); st.Applied != 0 || st.LastSeq != 0 {
-			t.Errorf("the copy has applied %d, and ends at message %d; want it to begin anew", st.Applied, st.LastSeq)
+			t.Errorf("the replica has applied %d, and ends at message %d; want it to start over", st.Applied, st.LastSeq)
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
@@ -44,8 +44,9 @@ func TestMissingFrontIsNotRemoved(t *testing.T) {
 	}
 }
 
-// Damage ends the log of a copy before the removal of a message that is erased already. The copy
-// counts it until the removal comes again, also if its segment is written anew meanwhile. [JC-114]
+// Damage ends the log of a replica before the removal of a message that is erased already. The replica
+// counts the message until the removal is applied again, even if its segment is rewritten meanwhile.
+// [JC-114]
 func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 	leader, err := Open(Options{FS: vfs.NewMem(), Dir: "x", Replicated: true, Identity: 7})
 	if err != nil {
@@ -60,7 +61,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 		}
 		return s
 	}
-	redo := func(s *Store) []byte {
+	replicate := func(s *Store) []byte {
 		t.Helper()
 		index++
 		changes, err := leader.Changes(index)
@@ -73,7 +74,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 		s := open()
 		for range 3 {
 			appendOne(t, leader, 1000)
-			redo(s)
+			replicate(s)
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
@@ -83,23 +84,23 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 	if ok, err := leader.Remove(2, true); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	removal := redo(s)
+	removal := replicate(s)
 	disk = disk.Clone() // as a kill leaves it
 	disk.Bytes("x/" + format.SegmentName(3))[format.DataStart+format.FrameHead] ^= 1
 
 	s = open()
 	if st := s.State(); st.Applied != index-1 || st.Messages != 6 {
-		t.Fatalf("the copy has %d messages after change %d, want 6 after %d", st.Messages, st.Applied, index-1)
+		t.Fatalf("the replica has %d messages after change %d, want 6 after %d", st.Messages, st.Applied, index-1)
 	}
 	if more, err := s.Maintain(0); !more || err != nil {
-		t.Fatalf("no segment was written anew: %v", err)
+		t.Fatalf("no segment was rewritten: %v", err)
 	}
 	if err := s.Apply(index, removal, func(*store.Record) {}); err != nil {
 		t.Fatal(err)
 	}
 	got, want := s.State(), leader.State()
 	if got.Messages != want.Messages || got.Bytes != want.Bytes || s.SubjectState("a") != leader.SubjectState("a") {
-		t.Errorf("the copy has %d messages, %d bytes, %+v; the leader %d, %d, %+v", got.Messages, got.Bytes, s.SubjectState("a"),
+		t.Errorf("the replica has %d messages, %d bytes, %+v; the leader %d, %d, %+v", got.Messages, got.Bytes, s.SubjectState("a"),
 			want.Messages, want.Bytes, leader.SubjectState("a"))
 	}
 }

@@ -10,23 +10,23 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
-// A stream with copies on several servers changes by what they agree on. The one that leads
-// applies everything at once, as ever, but ends a batch by Changes instead of Commit: what
-// was changed goes to the others, who do the same by Redo. Nothing of it is in a file
-// before Release says that it was agreed on, so Rollback needs only to read again what the
-// files have. A copy decides nothing: which messages a limit removes is in the changes.
+// A replicated stream changes only by committed Raft entries. The leader applies each change in memory at
+// once, as any stream does, but ends a batch with Changes instead of Commit. The result is proposed to the
+// followers, which Apply it. Nothing reaches a file before WriteCommitted reports that Raft has committed
+// it, so Rollback only has to reload the files. A follower decides nothing: the changes list even the
+// messages that a limit removes.
 
-// batchAhead is a batch that has not been agreed on.
-type batchAhead struct {
-	before  uint64 // what was applied before it
+// uncommittedBatch is a batch that has been proposed, and that Raft has not committed yet.
+type uncommittedBatch struct {
+	before  uint64 // the applied index before this batch
 	applied uint64
 	start   int64     // in the active segment
-	erase   []erasure // when it is agreed on
+	erase   []erasure // to be blanked once it is committed
 }
 
-// Changes ends the batch as Commit does, but writes nothing: it returns what has changed,
-// nil if nothing has. applied is the index that this gets among all changes of the stream.
-// It is followed by Release or Rollback; several may be ahead.
+// Changes ends the batch as Commit does, but writes nothing: it returns the encoded changes, or nil if
+// there are none. applied is the log index of the batch. WriteCommitted or Rollback must follow; several
+// batches may be uncommitted at a time.
 func (s *Store) Changes(applied uint64) ([]byte, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -51,13 +51,13 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 	before := s.applied
 	s.finishBatchLocked(applied)
 	s.eraseStagedLocked()
-	s.ahead = append(s.ahead, batchAhead{before, applied, s.batch.start, s.batch.erase})
+	s.uncommitted = append(s.uncommitted, uncommittedBatch{before, applied, s.batch.start, s.batch.erase})
 	s.batch.erase = nil
 	return s.encodeChangesLocked(s.batch.start)
 }
 
-// Begin begins a batch that counts even if nothing changes the stream: something beside it is
-// agreed on with its index.
+// Begin starts a batch that takes a log index even if the stream does not change, for an entry that changes
+// only state outside the store.
 func (s *Store) Begin() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -79,7 +79,7 @@ func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 		n := format.FrameLen(log)
 		frame := format.Frame(log[:n])
 		log = log[n:]
-		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // the damage of this copy is its own
+		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // damage is local to this replica
 			var ok bool
 			if b, ok = s.active.codec.AppendLogged(b, frame, off); !ok {
 				return nil, s.fail(fmt.Errorf("frame at %d cannot be read back", off))
@@ -90,17 +90,17 @@ func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
 	return b, nil
 }
 
-// IsSegmentFull reports whether the next batch would begin a new segment. That needs a moment in which
-// nothing is ahead, so a leader should wait for one.
+// IsSegmentFull reports whether the next batch would start a new segment. That is possible only while no
+// batch is uncommitted, so a leader should wait for such a moment.
 func (s *Store) IsSegmentFull() bool {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	return s.active != nil && s.active.end >= s.opt.SegmentBytes
 }
 
-// endSegment seals the active segment or, while a part of it is not agreed on, lets it grow.
+// endSegment seals the active segment or, while a part of it is uncommitted, lets it grow.
 func (s *Store) endSegment() error {
-	if len(s.ahead) == 0 {
+	if len(s.uncommitted) == 0 {
 		return s.seal()
 	}
 	if s.active.end >= maxSegmentBytes {
@@ -109,8 +109,8 @@ func (s *Store) endSegment() error {
 	return nil
 }
 
-// Release writes what has been agreed on: all that is ahead up to an index. After ErrFull
-// the store has nothing any more that was ahead, and has to be given it by Redo.
+// Release writes the uncommitted batches up to an index that Raft has committed. After ErrFull the store
+// has dropped all uncommitted batches, and must be given them again with Apply.
 func (s *Store) Release(applied uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -119,15 +119,15 @@ func (s *Store) Release(applied uint64) error {
 	}
 	n := 0
 	var erase []erasure
-	for n < len(s.ahead) && s.ahead[n].applied <= applied {
-		erase = append(erase, s.ahead[n].erase...)
+	for n < len(s.uncommitted) && s.uncommitted[n].applied <= applied {
+		erase = append(erase, s.uncommitted[n].erase...)
 		n++
 	}
 	if n == 0 {
 		return nil
 	}
-	from := s.ahead[0].start
-	s.ahead = slices.Delete(s.ahead, 0, n)
+	from := s.uncommitted[0].start
+	s.uncommitted = slices.Delete(s.uncommitted, 0, n)
 	staged := s.batch.erase
 	s.batch.erase = erase
 	if err := s.writeBatch(from, s.opt.Sync); err != nil {
@@ -137,8 +137,8 @@ func (s *Store) Release(applied uint64) error {
 	return nil
 }
 
-// Rollback takes back all that was not released, and what is staged. Limits stay as they
-// are. After ErrFull it has to be called again.
+// Rollback discards the uncommitted batches and the staged changes. The limits stay as they are. After
+// ErrFull it must be called again.
 func (s *Store) Rollback() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -147,18 +147,18 @@ func (s *Store) Rollback() error {
 	}
 	spoiled := s.spoiled != nil
 	s.spoiled = nil
-	if !spoiled && len(s.ahead) == 0 && !s.batch.dirty && len(s.changed) == 0 && s.short() == nil {
+	if !spoiled && len(s.uncommitted) == 0 && !s.batch.dirty && len(s.changed) == 0 && s.shortage() == nil {
 		return nil
 	}
 	return s.rollback()
 }
 
-// rollback goes on in a new segment. What the old one has is put on disk first: a loss of power
-// could take its end, and leave what comes later.
+// rollback continues in a new segment. It syncs the old one first: otherwise a power loss could drop its
+// end and keep the later segment.
 func (s *Store) rollback() error {
-	agreed := s.applied
-	if len(s.ahead) > 0 {
-		agreed = s.ahead[0].before
+	committed := s.applied
+	if len(s.uncommitted) > 0 {
+		committed = s.uncommitted[0].before
 	}
 	if s.writable() == nil {
 		if err := s.sync(); err != nil && !errors.Is(err, store.ErrFull) {
@@ -168,20 +168,20 @@ func (s *Store) rollback() error {
 	if err := s.undo(nil); err != nil {
 		return err
 	}
-	if err := s.short(); err != nil || s.applied >= agreed || !s.opt.Replicated {
+	if err := s.shortage(); err != nil || s.applied >= committed || !s.opt.Replicated {
 		return err
 	}
-	// The group does not know, until the copy is opened anew.
-	return s.fail(fmt.Errorf("of %d committed changes, %d can be read back", agreed, s.applied))
+	// The Raft group learns of the loss only when the replica is reopened.
+	return s.fail(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
 }
 
-// Apply does what Changes has returned on another server, and commits it. Nothing may be
-// staged or ahead. After an error nothing has changed. seen is called with each message that
-// comes, also with those that go again; it borrows them, and must not call the store.
+// Apply applies and commits what Changes has returned on another server. Nothing may be staged or
+// uncommitted. After an error nothing has changed. seen is called with each added message, including those
+// that the same changes remove; it borrows the message, and must not call the store.
 func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if len(s.ahead) > 0 || s.batch.dirty {
+	if len(s.uncommitted) > 0 || s.batch.dirty {
 		return errors.New("apply changes: others are uncommitted")
 	}
 	v := store.Varints{Rest: changes}
@@ -192,11 +192,11 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	if err := s.prepareFor(c.Next, int64(len(changes))); err != nil {
 		return errors.Join(err, s.rollback()) // it may have begun a segment
 	}
-	r := &redoer{recoverer: recoverer{s: s, report: &Recovery{}, trusted: true}, next: c.Next, seen: seen}
+	r := &applier{recoverer: recoverer{s: s, report: &Recovery{}, trusted: true}, next: c.Next, seen: seen}
 	s.locked(func() {
 		s.begin()
 		s.recovering = true
-		if ok = r.redoAll(&v); ok {
+		if ok = r.applyChanges(&v); ok {
 			r.replayCommit(&c)
 			s.finishBatchLocked(applied)
 		}
@@ -211,7 +211,7 @@ func (s *Store) Apply(applied uint64, changes []byte, seen func(m *store.Record)
 	return s.writeBatch(s.batch.start, s.opt.Sync)
 }
 
-// prepareFor makes room for changes after which the next sequence is next.
+// prepareFor makes space for changes after which the next sequence is next.
 func (s *Store) prepareFor(next uint64, size int64) error {
 	if s.active != nil && next-s.active.base > math.MaxInt32/2 {
 		if err := s.seal(); err != nil {
@@ -221,29 +221,29 @@ func (s *Store) prepareFor(next uint64, size int64) error {
 	return s.prepare(size + batchSlack)
 }
 
-// redoer does changes as recovery does the log.
-type redoer struct {
+// applier applies changes the way recovery replays the log.
+type applier struct {
 	recoverer
-	next uint64 // after them
+	next uint64 // the next sequence after the changes
 	seen func(m *store.Record)
 }
 
-func (r *redoer) redoAll(v *store.Varints) bool {
+func (r *applier) applyChanges(v *store.Varints) bool {
 	for len(v.Rest) > 0 {
 		k, flags, b, ok := format.ReadChange(v)
-		if !ok || !r.redo(k, flags, b) || r.s.next > r.next {
+		if !ok || !r.applyChange(k, flags, b) || r.s.next > r.next {
 			return false
 		}
 	}
 	return true
 }
 
-// redo does one frame, and puts it into this copy's log.
-func (r *redoer) redo(k format.Kind, flags byte, b []byte) bool {
+// applyChange applies one frame and appends it to this replica's log.
+func (r *applier) applyChange(k format.Kind, flags byte, b []byte) bool {
 	s := r.s
 	switch k {
 	case format.KindErase:
-		return r.redoErase(b)
+		return r.applyErase(b)
 	case format.KindRemove:
 		if !format.EachRange(b, s.removeRangeLocked) {
 			return false
@@ -262,8 +262,8 @@ func (r *redoer) redo(k format.Kind, flags byte, b []byte) bool {
 	return ok
 }
 
-// removeRangeLocked removes what there is from one sequence to another one. Most of it may
-// be gone, in a copy that has the image of a later state. The frames of the batch say so.
+// removeRangeLocked removes the messages from first to last. A replica that has installed the snapshot of a
+// later state may lack most of them. It logs nothing: the batch has a frame for the range.
 func (s *Store) removeRangeLocked(first, last uint64) bool {
 	for seq := first; seq <= last && seq < s.next; seq++ {
 		if _, err := s.removeLocked(seq, true); err != nil && last-seq > 64 {
@@ -278,8 +278,8 @@ func (s *Store) removeRangeLocked(first, last uint64) bool {
 	return true
 }
 
-// redoErase removes a message that is going to be blanked in this copy, too.
-func (r *redoer) redoErase(b []byte) bool {
+// applyErase removes a message that is going to be blanked on this replica, too.
+func (r *applier) applyErase(b []byte) bool {
 	s := r.s
 	if len(b) != format.VoidBody {
 		return false
@@ -289,13 +289,13 @@ func (r *redoer) redoErase(b []byte) bool {
 		s.unlinkLocked(v.Seq, &f)
 		s.batch.erase = append(s.batch.erase, erasure{seg: f.seg, off: f.off, void: v})
 	} else if errors.Is(err, store.ErrLost) {
-		_, _ = s.removeLocked(v.Seq, true) // what is left of it goes when its segment is healed
+		_, _ = s.removeLocked(v.Seq, true) // the remains are dropped when its segment is repaired
 	}
 	return true // it was blanked in the batch that brought it
 }
 
-// adoptLocked puts a frame into the log as this copy keeps it. It returns the frame to apply
-// it, nil if its head makes no sense.
+// adoptLocked appends a frame to the log in this replica's encoding. It returns the frame to apply, or nil
+// if the frame is malformed.
 func (s *Store) adoptLocked(k format.Kind, flags byte, b []byte) (frame format.Frame, off int64) {
 	start := len(s.tail.buf)
 	off = s.tail.off + int64(start)
@@ -307,7 +307,7 @@ func (s *Store) adoptLocked(k format.Kind, flags byte, b []byte) (frame format.F
 	s.active.end = s.tail.off + int64(len(s.tail.buf))
 	frame = s.tail.buf[start:]
 	if frame.Encrypted() {
-		frame = slices.Clone(frame) // it is opened in place
+		frame = slices.Clone(frame) // it is decrypted in place
 	}
 	return frame, off
 }

@@ -1,0 +1,186 @@
+package file
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+)
+
+// A message that is damaged on one replica still counts in its totals: otherwise that replica would decide
+// differently from the others as leader. A read of the message fetches it from another replica, and
+// Maintain rewrites its segment with the fetched messages. A message that no replica has stays recorded as
+// lost.
+
+// HealFrom sets the function that reads a damaged message from other replicas. fetch fails with
+// store.ErrLost if none of them has the message either. It must be set before the store is used.
+func (s *Store) HealFrom(fetch func(seq uint64, into *store.Record) error) { s.fetch = fetch }
+
+// Load implements store.Stream.
+func (s *Store) Load(seq uint64, into *store.Record) error {
+	err := s.loadLocal(seq, into)
+	if err != nil && s.fetch != nil && errors.Is(err, store.ErrLost) {
+		return s.fetch(seq, into)
+	}
+	return err
+}
+
+// Next implements store.Stream.
+func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
+	for {
+		seq, err := s.nextLocal(f, from, into)
+		if err == nil || s.fetch == nil || !errors.Is(err, store.ErrLost) {
+			return seq, err
+		}
+		err = s.fetch(seq, into)
+		if m := s.cursor(f).match; err == nil && (m.All() || m.Has(into.Subject)) || err != nil && !errors.Is(err, store.ErrDeleted) {
+			return seq, err
+		}
+		from = seq + 1
+	}
+}
+
+// LoadAgreed reads a message from this server's files on behalf of another replica. It fails with
+// store.ErrNotFound if the result would be uncommitted or uncertain: a failed store may have removed a
+// message in memory that still exists.
+func (s *Store) LoadAgreed(seq uint64, into *store.Record) error {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	s.mu.RLock()
+	g, off, err := s.findLocked(seq)
+	uncommitted := err == nil && g == s.active && off >= s.written
+	s.mu.RUnlock()
+	if uncommitted || errors.Is(err, store.ErrDeleted) && (len(s.uncommitted) > 0 || s.batch.dirty || s.writable() != nil) {
+		return store.ErrNotFound
+	}
+	return s.loadLocal(seq, into)
+}
+
+// repairRounds is the number of Maintain calls after which a failed repair is retried.
+const repairRounds = 60
+
+// chooseDamagedLocked returns a segment to repair, nil if there is none that was not tried lately.
+func (s *Store) chooseDamagedLocked() *segment {
+	for _, g := range s.segs {
+		if s.fetch != nil && g.damaged && g.id > s.lastRepaired {
+			return g
+		}
+	}
+	return nil
+}
+
+// repairState is what the compaction of a damaged segment knows of its messages.
+type repairState struct {
+	wanted  []uint64 // live ones that are not written yet
+	gaps    []uint64 // those that no replica has supplied
+	fetched int
+	sizes   []uint64 // what each message counts for
+}
+
+// beginRepair makes a compaction fetch from other replicas what a segment lacks.
+func (c *compaction) beginRepair(e *compactionInput) error {
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	c.s.lastRepaired, c.repairing = e.seg.id, true
+	err := c.wantLocked(e)
+	if errors.Is(err, format.ErrIndex) {
+		if err = c.s.reindexLocked(e.seg); err == nil {
+			err = c.wantLocked(e)
+		}
+	}
+	return err
+}
+
+// wantLocked lists the live messages of a segment.
+func (c *compaction) wantLocked(e *compactionInput) error {
+	dead := segment{base: e.seg.base, dead: e.dead}
+	c.wanted = nil
+	for i := range e.seg.count() {
+		p, err := e.seg.entry(i)
+		if err != nil {
+			return err
+		}
+		if seq := e.seg.seqOf(p); seq >= e.floor && !dead.isDead(seq) {
+			c.wanted = append(c.wanted, seq)
+		}
+	}
+	return nil
+}
+
+// fetchMissing fetches and writes the messages below a sequence that a damaged segment lacks.
+func (c *compaction) fetchMissing(g *segment, below uint64) bool {
+	s := c.s
+	for len(c.wanted) > 0 && c.wanted[0] < below {
+		seq := c.wanted[0]
+		if s.fetch(seq, &c.rec) == nil {
+			c.fetched++
+			c.writeMessage(nil)
+			continue
+		}
+		s.mu.Lock()
+		if !g.isDead(seq) && seq >= s.floor {
+			s.lost.Add(seq, seq)
+			s.batch.lost.Add(seq, seq)
+		}
+		s.mu.Unlock()
+		c.gaps = append(c.gaps, seq)
+		c.note(seq, c.subjectOf(g, seq), int64(format.DataStart+len(c.buf)), 0)
+		c.buf = append(c.buf, make([]byte, format.MinMessageSize)...) // it keeps its place
+	}
+	return true
+}
+
+// hasRepaired reports whether the new segment is better than the old one. If messages are still missing, it
+// keeps a copy of the old file.
+func (c *compaction) hasRepaired(g *segment) (bool, error) {
+	if len(c.gaps) == 0 {
+		return true, nil
+	}
+	if c.fetched == 0 {
+		return false, nil
+	}
+	err := c.s.keepCopy(g)
+	return err == nil, err
+}
+
+// clearLostLocked stops listing as lost the sequences that were repaired or removed.
+func (s *Store) clearLostLocked(first, last uint64) {
+	s.forgetLostLocked(first, last)
+	s.batch.lost.Remove(first, last)
+}
+
+// finishRepairLocked stops listing the repaired messages as lost, and recounts the segment's bytes: a
+// message that was removed while damaged had only an estimated size.
+func (c *compaction) finishRepairLocked() {
+	s, g, sum := c.s, c.g, uint64(0)
+	if s.fetch == nil || !c.repairing {
+		return
+	}
+	for i, p := range c.ents {
+		seq := g.seqOf(p)
+		if _, gap := slices.BinarySearch(c.gaps, seq); gap {
+			g.damaged = true
+		} else if !g.isDead(seq) {
+			s.clearLostLocked(seq, seq)
+			sum += c.sizes[i]
+		}
+	}
+	if !g.damaged {
+		s.totals.Bytes += sum - g.msgBytes
+		g.msgBytes = sum
+	}
+}
+
+// createPlaceholder creates an empty file in place of a segment that is missing or whose header is damaged. Its index
+// lists the messages, and other replicas supply them.
+func (r *recoverer) createPlaceholder(g *segment) {
+	s := r.s
+	r.damage(Damage{File: format.SegmentName(g.id), Bytes: g.end, What: "segment is missing"})
+	g.file, g.damaged, g.head.Stream = &cachedFile{Name: format.SegmentName(g.id)}, true, s.stream
+	if n := len(s.segs); n > 0 {
+		g.head.Previous, g.head.PreviousEnd = s.segs[n-1].head.Last, s.segs[n-1].end
+	}
+	_ = metafile.CreateFile(s.opt.FS, s.path(g.file.Name), nil, false) // it may be there
+}
