@@ -23,28 +23,28 @@ import (
 // next is drawn from a seed.
 type world struct {
 	rng     *rand.Rand
-	servers [copies]*server
-	links   [copies][copies][][]byte // frames on their way, from and to
-	cut     [copies][copies]bool
+	servers [replicas]*server
+	links   [replicas][replicas][][]byte // frames on their way, from and to
+	cut     [replicas][replicas]bool
 	calm    bool
-	busy    bool  // whoever leads has no time to show its state
-	err     error // found by a machine
+	busy    bool  // the leader is too busy to serve snapshots
+	err     error // found by a state machine
 
-	proposals []*storetest.Model // the stream behind each turn of any leader
-	agreed    []agreedTurn       // by index
+	proposals []*storetest.Model // the stream after each turn of any leader
+	committed []committedTurn    // by index
 
 	// damaged is the server whose disk damages files of the stream, nil for none.
 	damaged *server
 	all     bool  // checkpoints and indexes, too
 	failure error // its last one
 
-	installed, fromCopies, takenBack, stopped, flipped, fetched int
+	installed, fromFollowers, rolledBack, stopped, flipped, fetched int
 }
 
-const copies = 3
+const replicas = 3
 
-// agreedTurn is a proposal that got an index for good.
-type agreedTurn struct{ index, proposal uint64 }
+// committedTurn is a proposal that was committed at an index.
+type committedTurn struct{ index, proposal uint64 }
 
 type server struct {
 	world   *world
@@ -56,7 +56,7 @@ type server struct {
 	machine *machine
 }
 
-// Send implements [quorum.Transport].
+// Send implements [raft.Transport].
 func (s *server) Send(to string, frame []byte) {
 	for i, o := range s.world.servers {
 		if o.name == to && !s.world.cut[s.n][i] {
@@ -65,44 +65,43 @@ func (s *server) Send(to string, frame []byte) {
 	}
 }
 
-// machine is a copy of the stream. It implements [quorum.Machine].
+// state machine is a replica of the stream. It implements [raft.StateMachine].
 type machine struct {
-	world  *world
-	store  *file.Store
-	source Sender
-	target Receiver
+	world    *world
+	store    *file.Store
+	sender   Sender
+	receiver Receiver
 
-	runner *storetest.Runner // of a leader
-	ahead  []uint64          // turns, by proposal
-	staged bool              // there is more that was not proposed yet
-	// unsure is up to where removals may have been done already, by the state that the copy
-	// was given.
+	runner      *storetest.Runner // of a leader
+	uncommitted []uint64          // turns, by proposal
+	staged      bool              // there is more that was not proposed yet
+	// unsure is the index up to which an installed snapshot may already include removals.
 	unsure uint64
 	failed bool
 }
 
-// top returns the last index that any copy has applied.
+// top returns the last index that any replica has applied.
 func (w *world) top() uint64 {
-	if len(w.agreed) == 0 {
+	if len(w.committed) == 0 {
 		return 0
 	}
-	return w.agreed[len(w.agreed)-1].index
+	return w.committed[len(w.committed)-1].index
 }
 
 // modelAt returns the stream as of an index.
 func (w *world) modelAt(index uint64) *storetest.Model {
-	for i := len(w.agreed) - 1; i >= 0; i-- {
-		if w.agreed[i].index <= index {
-			return w.proposals[w.agreed[i].proposal].Clone()
+	for i := len(w.committed) - 1; i >= 0; i-- {
+		if w.committed[i].index <= index {
+			return w.proposals[w.committed[i].proposal].Clone()
 		}
 	}
 	return storetest.NewModel(1, store.FileMsgBytes)
 }
 
-// problem notes what is wrong with a copy.
+// problem notes what is wrong with a replica.
 func (m *machine) problem(err error) {
 	if d := m.world.damaged; err != nil && d != nil && d.machine == m && errors.Is(errors.Join(err, m.store.Sync()), store.ErrFailed) {
-		m.failed, m.world.failure = true, err // it is opened anew
+		m.failed, m.world.failure = true, err // it is reopened
 		return
 	}
 	if err != nil && m.world.err == nil {
@@ -110,25 +109,25 @@ func (m *machine) problem(err error) {
 	}
 }
 
-// agree notes what was agreed on, and compares it with what others have at the same index.
-func (m *machine) agree(index, proposal uint64) {
+// commit notes what was committed, and compares it with what others have at the same index.
+func (m *machine) commit(index, proposal uint64) {
 	w := m.world
 	if index > w.top() {
-		w.agreed = append(w.agreed, agreedTurn{index, proposal})
+		w.committed = append(w.committed, committedTurn{index, proposal})
 	}
-	for i := len(w.agreed) - 1; i >= 0 && w.agreed[i].index >= index; i-- {
-		if w.agreed[i].index == index && w.agreed[i].proposal != proposal {
-			m.problem(fmt.Errorf("entry %d is turn %d here, and %d elsewhere", index, proposal, w.agreed[i].proposal))
+	for i := len(w.committed) - 1; i >= 0 && w.committed[i].index >= index; i-- {
+		if w.committed[i].index == index && w.committed[i].proposal != proposal {
+			m.problem(fmt.Errorf("entry %d is turn %d here, and %d elsewhere", index, proposal, w.committed[i].proposal))
 		}
 	}
 }
 
 func (m *machine) compare() {
 	at := m.store.State().Applied
-	if m.failed || at == 0 || at < m.unsure || len(m.ahead) > 0 || m.staged {
+	if m.failed || at == 0 || at < m.unsure || len(m.uncommitted) > 0 || m.staged {
 		return
 	}
-	if d := m.world.damaged; d != nil && d.machine == m && !m.heal(m.world.modelAt(at)) {
+	if d := m.world.damaged; d != nil && d.machine == m && !m.repair(m.world.modelAt(at)) {
 		return
 	}
 	if err := m.world.modelAt(at).Check(m.store); err != nil {
@@ -136,9 +135,9 @@ func (m *machine) compare() {
 	}
 }
 
-// heal reads a copy on a disk that damages files, has it become whole, and reports whether it is: it
-// needs the others for that.
-func (m *machine) heal(model *storetest.Model) bool {
+// repair reads a replica whose disk damages files, lets it repair itself from the others, and reports whether
+// it is intact.
+func (m *machine) repair(model *storetest.Model) bool {
 	err := m.readAll(model)
 	for more := true; more && err == nil; {
 		more, err = m.store.Maintain(0)
@@ -153,8 +152,8 @@ func (m *machine) heal(model *storetest.Model) bool {
 	return m.store.State().Lost.Count == 0
 }
 
-// readAll reads a damaged copy as a consumer does: nothing may be missing but what the others have
-// removed meanwhile.
+// readAll reads a damaged replica as a consumer does: nothing may be missing but what the others have removed
+// meanwhile.
 func (m *machine) readAll(model *storetest.Model) error {
 	s, later := m.store, map[uint64]bool{}
 	for _, x := range m.world.modelAt(m.world.top()).Msgs {
@@ -203,15 +202,15 @@ func (s *server) flip() {
 	}
 }
 
-// whole reports whether no copy is damaged any more.
-func (w *world) whole() bool {
-	return w.damaged == nil || w.damaged.machine.heal(w.modelAt(w.top())) && !w.damaged.machine.failed
+// isIntact reports whether no replica is damaged any more.
+func (w *world) isIntact() bool {
+	return w.damaged == nil || w.damaged.machine.repair(w.modelAt(w.top())) && !w.damaged.machine.failed
 }
 
 func (m *machine) Applied() uint64 { return m.store.State().Applied }
 
 func (m *machine) Apply(index uint64, entry []byte) error {
-	m.agree(index, binary.LittleEndian.Uint64(entry))
+	m.commit(index, binary.LittleEndian.Uint64(entry))
 	if err := m.store.Apply(index, entry[8:], func(*store.Record) {}); err != nil {
 		return err
 	}
@@ -220,9 +219,9 @@ func (m *machine) Apply(index uint64, entry []byte) error {
 }
 
 func (m *machine) Committed(index uint64) error {
-	proposal := m.ahead[0]
-	m.ahead = m.ahead[1:]
-	m.agree(index, proposal)
+	proposal := m.uncommitted[0]
+	m.uncommitted = m.uncommitted[1:]
+	m.commit(index, proposal)
 	if err := m.store.Release(index); err != nil {
 		return err
 	}
@@ -238,8 +237,8 @@ func (m *machine) Lead(uint64) {
 }
 
 func (m *machine) Follow(string) {
-	m.world.takenBack += len(m.ahead)
-	m.runner, m.ahead, m.staged = nil, nil, false
+	m.world.rolledBack += len(m.uncommitted)
+	m.runner, m.uncommitted, m.staged = nil, nil, false
 	m.problem(m.store.Rollback())
 	m.compare()
 }
@@ -248,15 +247,15 @@ func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	if m.world.busy && m.runner != nil {
 		return nil, store.ErrUncommitted
 	}
-	return m.source.Snapshot(m.store, index, ask)
+	return m.sender.Snapshot(m.store, index, ask)
 }
 
 func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
-	ask, err := m.target.InstallSnapshot(m.store, index, part, first, func(*store.Record) {})
+	ask, err := m.receiver.InstallSnapshot(m.store, index, part, first, func(*store.Record) {})
 	if ask == nil && err == nil {
 		m.world.installed++
 		if m.world.busy {
-			m.world.fromCopies++
+			m.world.fromFollowers++
 		}
 		m.unsure = m.world.top()
 	}
@@ -265,19 +264,19 @@ func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte
 
 func (m *machine) End(err error) { m.problem(fmt.Errorf("the group has ended: %w", err)) }
 
-// turn has a leader do something and propose it.
+// turn makes a random change on a leader and proposes it.
 func (s *server) turn(g *raft.Group) error {
 	m := s.machine
-	if m.runner == nil || len(m.ahead) > 2 {
+	if m.runner == nil || len(m.uncommitted) > 2 {
 		return nil
 	}
-	damaged := s == s.world.damaged && !m.heal(m.runner.Model)
+	damaged := s == s.world.damaged && !m.repair(m.runner.Model)
 	if damaged && !m.staged { // sizes of what is damaged are guesses
 		return nil
 	}
 	m.staged = true
 	for range 1 + s.world.rng.IntN(3) {
-		if s.world.calm || damaged { // what could not be proposed before, for which healing waits
+		if s.world.calm || damaged { // only propose what is staged: repairs wait for that
 			break
 		}
 		err := m.runner.Step()
@@ -296,7 +295,7 @@ func (s *server) turn(g *raft.Group) error {
 			return nil
 		}
 		proposal := uint64(len(s.world.proposals))
-		m.ahead = append(m.ahead, proposal)
+		m.uncommitted = append(m.uncommitted, proposal)
 		s.world.proposals = append(s.world.proposals, m.runner.Model.Clone())
 		return append(binary.LittleEndian.AppendUint64(nil, proposal), changes...)
 	})
@@ -305,9 +304,9 @@ func (s *server) turn(g *raft.Group) error {
 
 const group = "ORDERS"
 
-var _ [raft.MaxPartBytes - MaxPieceBytes]struct{} // a piece fits into a part
+var _ [raft.MaxPartBytes - maxPieceBytes]struct{} // a piece fits into a part
 
-// newMachine opens the copy on a server's disk.
+// newMachine opens the replica on a server's disk.
 func (s *server) newMachine() (*machine, error) {
 	st, err := file.Open(file.Options{
 		FS: s.disk, Dir: "stream", Identity: 7, Sync: file.SyncInterval, Replicated: true,
@@ -332,7 +331,7 @@ func (s *server) newMachine() (*machine, error) {
 	return s.machine, nil
 }
 
-// fetcher reads messages of the other copies.
+// fetcher reads messages of the other replicas.
 func (s *server) fetcher() *Fetcher {
 	return &Fetcher{
 		Group: group,
@@ -378,7 +377,7 @@ func (s *server) start() error {
 	return err
 }
 
-// stop is kill -9, or a loss of power.
+// stop is kill -9, or a power loss.
 func (s *server) stop(power bool) {
 	w := s.world
 	w.stopped++
@@ -395,7 +394,7 @@ func (s *server) stop(power bool) {
 
 // step does the next thing on some server.
 func (w *world) step() error {
-	s := w.servers[w.rng.IntN(copies)]
+	s := w.servers[w.rng.IntN(replicas)]
 	if s.host == nil {
 		if w.calm || w.rng.IntN(100) == 0 {
 			return s.start()
@@ -412,7 +411,7 @@ func (w *world) step() error {
 	case k < 40:
 		s.host.Tick()
 	case k < 700:
-		from := w.rng.IntN(copies)
+		from := w.rng.IntN(replicas)
 		if q := w.links[from][s.n]; len(q) > 0 {
 			w.links[from][s.n] = q[1:]
 			err = s.host.Receive(w.servers[from].name, q[0])
@@ -427,7 +426,7 @@ func (w *world) step() error {
 			err = s.turn(g)
 		}
 	case k < 920: // the log forgets what is in the store
-		if g != nil && len(s.machine.ahead) == 0 {
+		if g != nil && len(s.machine.uncommitted) == 0 {
 			if err = s.machine.store.Sync(); err == nil {
 				err = g.Synced(s.machine.store.State().Applied)
 			}
@@ -436,14 +435,14 @@ func (w *world) step() error {
 		_, merr := s.machine.store.Maintain(0)
 		s.machine.problem(merr)
 	case k < 930 && !w.calm:
-		w.trouble(s)
+		w.injectFault(s)
 		return nil
 	}
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrTooManyUncommitted), errors.Is(err, raft.ErrTransferring):
 		err = nil
-	case errors.Is(err, store.ErrUncommitted), // the model has gone on
-		s == w.damaged && errors.Is(err, store.ErrFailed): // opened anew, it ends before the damage
+	case errors.Is(err, store.ErrUncommitted), // the model has the change, the store does not
+		s == w.damaged && errors.Is(err, store.ErrFailed): // after reopening it ends before the damage
 		s.stop(false)
 		return nil
 	}
@@ -456,34 +455,34 @@ func (w *world) step() error {
 	return err
 }
 
-func (w *world) trouble(s *server) {
+func (w *world) injectFault(s *server) {
 	switch k := w.rng.IntN(30); {
 	case k == 0:
 		s.stop(false)
 	case k == 1:
 		s.stop(true)
 	case k < 6:
-		to := w.rng.IntN(copies)
+		to := w.rng.IntN(replicas)
 		w.cut[s.n][to] = !w.cut[s.n][to]
 		w.cut[to][s.n] = w.cut[s.n][to]
 	case k < 9:
-		w.cut = [copies][copies]bool{}
+		w.cut = [replicas][replicas]bool{}
 	case k == 9:
 		if g := s.host.Group(group); g != nil {
-			_ = g.TransferLeadership("") // where nobody can take over it goes on
+			_ = g.TransferLeadership("") // without a successor it keeps leading
 		}
 	case k < 20 && s == w.damaged:
 		g := s.host.Group(group)
 		if g != nil && !slices.ContainsFunc(g.Members(), func(m raft.Member) bool { return m.Role&raft.Voter == 0 }) {
-			s.flip() // others have all that was agreed on
+			s.flip() // others have all that was committed
 		}
 	}
 }
 
-// String shows where everybody is.
+// String describes the state of every replica.
 func (w *world) String() (text string) {
 	for _, s := range w.servers {
-		text += fmt.Sprintf("; %s: applied %d of %d, %d ahead", s.name, s.machine.store.State().Applied, w.top(), len(s.machine.ahead))
+		text += fmt.Sprintf("; %s: applied %d of %d, %d uncommitted", s.name, s.machine.store.State().Applied, w.top(), len(s.machine.uncommitted))
 		if s.host != nil && s.host.Group(group) != nil {
 			text += fmt.Sprintf(", leader %q, members %v", s.host.Group(group).Leader(), s.host.Group(group).Members())
 		}
@@ -491,18 +490,18 @@ func (w *world) String() (text string) {
 	return text
 }
 
-// settled reports whether all copies have everything.
+// settled reports whether all replicas have everything.
 func (w *world) settled() bool {
 	for _, s := range w.servers {
-		if s.host == nil || s.host.Group(group) == nil || len(s.host.Group(group).Members()) != copies ||
-			s.machine.store.State().Applied < w.top() || len(s.machine.ahead) > 0 || s.machine.staged {
+		if s.host == nil || s.host.Group(group) == nil || len(s.host.Group(group).Members()) != replicas ||
+			s.machine.store.State().Applied < w.top() || len(s.machine.uncommitted) > 0 || s.machine.staged {
 			return false
 		}
 	}
 	return true
 }
 
-// simulate runs one history: trouble begins when there are three copies.
+// simulate runs one history: faults begin when there are three replicas.
 func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 4)), calm: true}
 	names := []string{}
@@ -511,7 +510,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 		names = append(names, w.servers[i].name)
 	}
 	if damaged {
-		w.damaged, w.all = w.servers[seed%copies], seed%2 == 0
+		w.damaged, w.all = w.servers[seed%replicas], seed%2 == 0
 	}
 	for _, s := range w.servers {
 		if err := s.start(); err != nil {
@@ -521,10 +520,10 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 	if _, err := w.servers[0].host.Bootstrap(group, w.servers[0].machine); err != nil {
 		return w, err
 	}
-	for n := 0; n < steps || !w.settled() || !w.whole(); n++ {
+	for n := 0; n < steps || !w.settled() || !w.isIntact(); n++ {
 		switch {
 		case n == steps:
-			w.calm, w.busy, w.cut = true, false, [copies][copies]bool{}
+			w.calm, w.busy, w.cut = true, false, [replicas][replicas]bool{}
 		case n > steps+500_000:
 			return w, fmt.Errorf("it does not settle: %v%s", w.failure, w)
 		case w.calm && n < steps && w.settled():
@@ -550,39 +549,38 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 	return w, nil
 }
 
-// Streams stay the same on three servers that are killed, lose their power and cannot hear
-// each other, whether they get the others' changes or, after a long time, their state.
-// [JC-44] [JC-80] [JC-97]
-func TestCopiesStayTheSame(t *testing.T) {
+// A stream's replicas stay equal on three servers that are killed, lose power and are partitioned, whether
+// they catch up from the log or from a snapshot. [JC-44] [JC-80] [JC-97]
+func TestReplicasStayEqual(t *testing.T) {
 	from, to := testutil.Seeds(10)
 	var total world
 	turns := 0
 	for seed := from; seed < to; seed++ {
-		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
+		cryptotest.SetGlobalRandom(t, seed) // etcd/raft draws its election timeouts there
 		w, err := simulate(seed, 30_000, seed%2 == 0, false)
 		if err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
 		}
-		turns += len(w.agreed)
-		total.installed, total.fromCopies = total.installed+w.installed, total.fromCopies+w.fromCopies
-		total.takenBack, total.stopped = total.takenBack+w.takenBack, total.stopped+w.stopped
+		turns += len(w.committed)
+		total.installed, total.fromFollowers = total.installed+w.installed, total.fromFollowers+w.fromFollowers
+		total.rolledBack, total.stopped = total.rolledBack+w.rolledBack, total.stopped+w.stopped
 	}
-	t.Logf("seeds %d to %d: %d turns agreed on, %d taken back; %d states installed, %d of them from copies; %d stops",
-		from, to-1, turns, total.takenBack, total.installed, total.fromCopies, total.stopped)
-	if to-from >= 10 && total.fromCopies == 0 {
-		t.Error("nobody has got the state while the leader was busy")
+	t.Logf("seeds %d to %d: %d turns committed, %d rolled back; %d snapshots installed, %d of them from followers; %d stops",
+		from, to-1, turns, total.rolledBack, total.installed, total.fromFollowers, total.stopped)
+	if to-from >= 10 && total.fromFollowers == 0 {
+		t.Error("nobody got a snapshot while the leader was busy")
 	}
 }
 
-// One of three disks damages files of the stream all the while. Whoever reads that copy gets everything,
-// it counts like the others, also when it leads, and in the end it is whole on its own disk. [JC-114]
-func TestDamagedCopyHeals(t *testing.T) {
+// One of three disks keeps damaging the stream's files. Readers of that replica get everything, its totals
+// match the others', also when it leads, and in the end it is intact on its own disk. [JC-114]
+func TestDamagedReplicaIsRepaired(t *testing.T) {
 	from, to := testutil.Seeds(5)
 	seeds := []uint64{}
 	for seed := from; seed < to; seed++ {
 		seeds = append(seeds, seed)
 	}
-	if from == 0 && to == 5 { // copies have taken damaged messages for removed here, or counted them wrong
+	if from == 0 && to == 5 { // replicas have taken damaged messages for removed here, or counted them wrong
 		seeds = append(seeds, 30, 96, 146, 291, 308, 5536)
 	}
 	flipped, fetched := 0, 0
@@ -594,8 +592,8 @@ func TestDamagedCopyHeals(t *testing.T) {
 		}
 		flipped, fetched = flipped+w.flipped, fetched+w.fetched
 	}
-	t.Logf("seeds %d to %d: %d files damaged, %d answers of other copies", from, to-1, flipped, fetched)
+	t.Logf("seeds %d to %d: %d files damaged, %d responses from other replicas", from, to-1, flipped, fetched)
 	if to-from >= 5 && fetched == 0 {
-		t.Error("nobody has asked another copy")
+		t.Error("nobody has asked another replica")
 	}
 }

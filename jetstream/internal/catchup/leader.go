@@ -1,8 +1,8 @@
 package catchup
 
-// What copies tell each other beside their log, so that clients go on through a change of leader.
+// What replicas exchange outside the log, so that a change of leader does not interrupt clients.
 
-// Publish is a message for a stream that no copy has stored yet.
+// Publish is a message for a stream that no replica has stored yet.
 type Publish struct {
 	Subject []byte `json:"s"`
 	Reply   []byte `json:"r,omitempty"`
@@ -16,20 +16,20 @@ func (m *Publish) Size() int { return len(m.Subject) + len(m.Reply) + len(m.Head
 // Forwarding is one step in passing publishes from a leader to its successor. [JC-40]
 type Forwarding struct {
 	Step Step `json:"step"`
-	// ID is the same in all steps of one relay.
+	// ID is the same in all steps of one leadership transfer.
 	ID uint64 `json:"id"`
-	// Leader and Term name the leader that hands over, in StepExpect.
+	// Leader and Term identify the outgoing leader, in StepExpect.
 	Leader    string    `json:"leader,omitempty"`
 	Term      uint64    `json:"term,omitempty"`
 	Publishes []Publish `json:"publishes,omitempty"`
 }
 
-// Step is what a Relay says.
+// Step is the kind of a Forwarding.
 type Step string
 
 // The steps. All but StepReady go from the leader to its successor.
 const (
-	StepExpect Step = "expect" // the leader stores no more, and is about to hand over
+	StepExpect Step = "expect" // the leader stores no more, and is about to transfer leadership
 	StepReady  Step = "ready"  // all servers send their publishes to the successor too
 	StepMore   Step = "more"   // some of the publishes that the leader has held
 	StepLast   Step = "last"   // the rest of them
@@ -40,6 +40,6 @@ const (
 type Pulls struct {
 	Term    uint64   `json:"term"` // of the sender
 	Replies [][]byte `json:"replies,omitempty"`
-	// Collect asks instead for those of an earlier leader, which the follower then forgets.
+	// Collect requests the pulls of an earlier leader instead, which the follower then forgets.
 	Collect bool `json:"collect,omitempty"`
 }

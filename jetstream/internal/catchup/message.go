@@ -11,15 +11,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// Request asks another copy for a message that is damaged here, or whether it differs from its leader's.
+// Request asks another replica for a message that is damaged here, or whether it differs from its leader's.
 type Request struct {
-	Group  string `json:"group"` // of the copies
+	Group  string `json:"group"` // of the replicas
 	Seq    uint64 `json:"seq"`
-	Offset int    `json:"offset,omitempty"` // where in the answer the next piece begins
+	Offset int    `json:"offset,omitempty"` // where in the response the next piece begins
 
-	// Compared asks instead what the copy had when it was compared with its leader's at this index.
+	// Compared requests the result of the replica's comparison with its leader at this index instead.
 	Compared uint64 `json:"compared,omitempty"`
-	// Wrong informs the copy that led at the comparison that it differs from the majority.
+	// Wrong informs the replica that led at the comparison that it differs from the majority.
 	Wrong bool `json:"wrong,omitempty"`
 
 	// These are about a change of leader instead (leader.go). Earlier versions ignore them, and answer
@@ -28,30 +28,30 @@ type Request struct {
 	Pulls *Pulls      `json:"pulls,omitempty"`
 }
 
-// Response is what the other copy has: the message and some that follow it. It is empty if that copy
-// may have the message but cannot read it now.
+// Response answers a Request with the message and some that follow it. It is empty if the replica may have the
+// message but cannot read it now.
 type Response struct {
 	Size    int    `json:"size,omitempty"` // of all pieces
 	Piece   []byte `json:"piece,omitempty"`
 	Removed bool   `json:"removed,omitempty"`
 	Lost    bool   `json:"lost,omitempty"` // it is damaged there too
 
-	Compared bool    `json:"compared,omitempty"` // the copy has done that comparison
-	Differs  *Totals `json:"differs,omitempty"`  // what it had, nil for the same as its leader
+	Compared bool    `json:"compared,omitempty"` // the replica has done that comparison
+	Differs  *Totals `json:"differs,omitempty"`  // its totals, nil if they equal its leader's
 
-	Accepted bool     `json:"accepted,omitempty"` // the copy takes part in that Relay
-	Replies  [][]byte `json:"replies,omitempty"`  // of the Pulls that it was told of
+	Accepted bool     `json:"accepted,omitempty"` // the replica takes part in the Forwarding
+	Replies  [][]byte `json:"replies,omitempty"`  // reply subjects of the collected Pulls
 }
 
 const (
-	// responseBytes bounds one piece of an answer.
+	// responseBytes bounds one piece of a response.
 	responseBytes = 512 << 10
-	// followBytes is the size up to which an answer is filled with the following messages, since whole
+	// followBytes is the size up to which a response is filled with the following messages, since whole
 	// segments may be damaged.
 	followBytes = 64 << 10
 )
 
-// Serve answers a question about a copy that is here.
+// Serve responds to a request for a message from the local replica.
 func Serve(from *file.Store, q *Request) *Response {
 	var r store.Record
 	switch err := from.LoadAgreed(q.Seq, &r); {
@@ -76,20 +76,20 @@ func Serve(from *file.Store, q *Request) *Response {
 	return &Response{Size: len(b), Piece: b[q.Offset:min(len(b), q.Offset+responseBytes)]}
 }
 
-// Fetcher reads messages that are damaged here from other copies. Any goroutine may use it.
+// Fetcher reads messages that are damaged here from other replicas. Any goroutine may use it.
 type Fetcher struct {
 	Group string
-	// Servers returns the other servers that have a copy.
+	// Servers returns the other servers that have a replica.
 	Servers func() ([]string, error)
-	// Ask asks the copy on one of them.
+	// Ask sends a request to the replica on one of them.
 	Ask func(server string, q *Request, a *Response) error
 
 	mu   sync.Mutex
 	more []byte // the messages that followed the last one fetched; messages never change
 }
 
-// Fetch reads a message. The error is store.ErrDeleted if it was removed, store.ErrLost if it is
-// damaged in all copies, and store.ErrAway if one that does not answer may have it.
+// Fetch reads a message. The error is store.ErrDeleted if it was removed, store.ErrLost if it is damaged in
+// all replicas, and store.ErrAway if one that does not answer may have it.
 func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,7 +117,7 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	return store.ErrAway
 }
 
-// askFor gets the whole answer of one server.
+// askFor gets the whole response of one server.
 func (f *Fetcher) askFor(server string, seq uint64) error {
 	f.more = nil
 	for {

@@ -13,17 +13,17 @@ var (
 	errUncommitted = errors.New("this replica has messages that the other one does not have")
 )
 
-// Receiver brings a copy up to date with the answers of a [Source]. Its zero value is ready.
-// The store's writer uses it.
+// Receiver brings a replica up to date with the responses of a [Sender]. Its zero value is ready. The store's
+// writer uses it.
 type Receiver struct {
 	request  snapshotRequest
 	response []byte // the pieces so far
-	next     uint64 // the stream's next sequence once the copy is complete
+	next     uint64 // the stream's next sequence once the replica is complete
 }
 
-// InstallSnapshot takes a part of another copy's state as of an index. It returns what to ask for next, or
-// nil once the copy has reached that index. seen is called with each message received. It does the
-// work of quorum.Machine's Install.
+// InstallSnapshot installs a part of the snapshot at an index. It returns the request for the next part, or
+// nil once the replica has reached that index. seen is called with each message received. It does the work of
+// raft.StateMachine.InstallSnapshot.
 func (t *Receiver) InstallSnapshot(into *file.Store, index uint64, part []byte, first bool, seen func(m *store.Record)) (ask []byte, err error) {
 	if first {
 		*t = Receiver{}
@@ -58,7 +58,7 @@ func (t *Receiver) ExpectsMessages() bool { return t.request.phase == messages }
 // maxResponseBytes is more than the largest message takes, or the state of 100,000 consumers.
 const maxResponseBytes = 2 * store.MaxRecordBytes
 
-// applyResponse applies an answer to the store, and sets the next question.
+// applyResponse applies a response to the store, and sets the next request.
 func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []byte, seen func(m *store.Record)) (done bool, err error) {
 	switch t.request.phase {
 	case begin:

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// partBytes bounds the messages of one answer, unless a single message is larger.
+	// partBytes bounds the messages of one response, unless a single message is larger.
 	partBytes = 128 << 10
-	// MaxPieceBytes bounds what State returns.
-	MaxPieceBytes = 1 << 20
+	// maxPieceBytes bounds what Sender.Snapshot returns.
+	maxPieceBytes = 1 << 20
 )
 
-// phase is what a part of the state is about.
+// phase identifies the content of a part of a snapshot; see the package comment.
 type phase byte
 
 const (
@@ -26,11 +26,11 @@ const (
 	phases
 )
 
-// snapshotRequest asks for a part of the state.
+// snapshotRequest asks for a part of a snapshot.
 type snapshotRequest struct {
 	phase       phase
 	from, below uint64 // sequences
-	offset      uint64 // in the answer
+	offset      uint64 // in the response
 }
 
 func (q *snapshotRequest) encode() []byte {
@@ -43,25 +43,24 @@ var (
 	errNoSnapshot = errors.New("the state of the stream as of that change is not there any more")
 )
 
-// Sender answers the questions of copies that catch up. Its zero value is ready. The store's
-// writer uses it.
+// Sender answers the requests of replicas that catch up. Its zero value is ready. The store's writer uses it.
 type Sender struct {
 	snapshot *file.Image
-	index    uint64          // that the image is of
-	request  snapshotRequest // last, with offset 0
+	index    uint64          // of the snapshot
+	request  snapshotRequest // the last one, with offset 0
 	response []byte
 }
 
-// Snapshot returns a part of a stream's state as of an index. If ask is nil it returns the first part,
-// of the current state. It does the work of quorum.Machine's State.
+// Snapshot returns a part of a stream's snapshot at an index. If ask is nil it takes a new snapshot and
+// returns its first part. It does the work of raft.StateMachine.Snapshot.
 func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, error) {
 	var q snapshotRequest
 	if ask == nil {
-		image, err := from.Image()
+		snapshot, err := from.Image()
 		if err != nil {
 			return nil, err
 		}
-		*s = Sender{snapshot: image, index: index}
+		*s = Sender{snapshot: snapshot, index: index}
 	} else {
 		v := store.Varints{Rest: ask}
 		q = snapshotRequest{phase(v.Byte()), v.Uint(), v.Uint(), v.Uint()}
@@ -79,7 +78,7 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, e
 		return nil, errRequest
 	}
 	rest := s.response[q.offset:]
-	piece := rest[:min(len(rest), MaxPieceBytes-2)]
+	piece := rest[:min(len(rest), maxPieceBytes-2)]
 	more := byte(0)
 	if len(piece) < len(rest) {
 		more = 1
@@ -87,7 +86,7 @@ func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, e
 	return append([]byte{byte(q.phase), more}, piece...), nil
 }
 
-// prepareResponse builds the whole answer to a question, unless that was done for an earlier piece.
+// prepareResponse builds the whole response to a request, unless that was done for an earlier piece.
 func (s *Sender) prepareResponse(q snapshotRequest) error {
 	q.offset = 0
 	if s.response != nil && s.request == q {
@@ -100,7 +99,7 @@ func (s *Sender) prepareResponse(q snapshotRequest) error {
 	case messages:
 		data, next, err = s.snapshot.Messages(q.from, partBytes)
 	case end:
-		data, s.response = s.snapshot.End(), nil // the source may stay for long, the memory of large answers must not
+		data, s.response = s.snapshot.End(), nil // the Sender may live long: free large buffers
 	}
 	if err != nil {
 		return err

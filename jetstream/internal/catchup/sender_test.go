@@ -9,49 +9,49 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A copy lacks a megabyte. The one that has it reads and sends about 128 KB for each question, so it is never kept from
-// its own work for long.
-func TestStateComesInSmallParts(t *testing.T) {
+// A replica lacks a megabyte. The sender reads about 128 KB for each request, so its own work is never delayed
+// for long.
+func TestSnapshotIsSentInSmallParts(t *testing.T) {
 	const messages, messageBytes = 1024, 1024
 	from, into := openStore(t), openStore(t)
 	appendMessages(t, from, messages, messageBytes)
 	if err := from.Commit(1); err != nil {
 		t.Fatal(err)
 	}
-	var source Sender
-	var target Receiver
+	var sender Sender
+	var receiver Receiver
 	var ask []byte
 	for first := true; first || ask != nil; first = false {
-		part, err := source.Snapshot(from, 1, ask)
+		part, err := sender.Snapshot(from, 1, ask)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if len(part) > 128<<10+2*messageBytes {
 			t.Fatalf("a part has %d bytes", len(part))
 		}
-		if ask, err = target.InstallSnapshot(into, 1, part, first, func(*store.Record) {}); err != nil {
+		if ask, err = receiver.InstallSnapshot(into, 1, part, first, func(*store.Record) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if got := into.State().Messages; got != messages {
-		t.Errorf("the copy has %d messages of %d", got, messages)
+		t.Errorf("the replica has %d messages of %d", got, messages)
 	}
 }
 
-// A busy leader gives messages while its own work is not agreed on, so publishers need not wait for each
-// part. It does not give a gap then: the removal may be taken back, and the copy would lack the message.
-func TestMessagesComeWhileTheLeaderIsAhead(t *testing.T) {
+// A busy leader serves messages while it has uncommitted entries, so publishers need not wait for each part.
+// It serves no gap then: the removal may be rolled back, and the replica would lack the message.
+func TestLeaderServesMessagesWhileUncommitted(t *testing.T) {
 	from := openStore(t)
 	appendMessages(t, from, 3, 10)
 	if err := from.Commit(1); err != nil {
 		t.Fatal(err)
 	}
-	var source Sender
-	if _, err := source.Snapshot(from, 1, nil); err != nil {
+	var sender Sender
+	if _, err := sender.Snapshot(from, 1, nil); err != nil {
 		t.Fatal(err)
 	}
 	askFrom := func(seq uint64) error {
-		_, err := source.Snapshot(from, 1, (&snapshotRequest{phase: messages, from: seq}).encode())
+		_, err := sender.Snapshot(from, 1, (&snapshotRequest{phase: messages, from: seq}).encode())
 		return err
 	}
 	propose := func(index uint64) {
@@ -75,11 +75,11 @@ func TestMessagesComeWhileTheLeaderIsAhead(t *testing.T) {
 		}
 	}
 	if err := errors.Join(from.Release(4), askFrom(2)); err != nil {
-		t.Errorf("when all is agreed on: %v", err)
+		t.Errorf("when all is committed: %v", err)
 	}
 }
 
-// openStore opens an empty copy, which is closed at the end of the test.
+// openStore opens an empty replica, which is closed at the end of the test.
 func openStore(t *testing.T) *file.Store {
 	t.Helper()
 	s, err := file.Open(file.Options{FS: vfs.NewMem(), Dir: "stream", Identity: 7, Sync: file.SyncInterval, Replicated: true})

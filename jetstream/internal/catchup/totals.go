@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Totals are figures that are equal on all copies of a stream that have applied the same entries.
+// Totals are figures that are equal on all replicas of a stream that have applied the same entries.
 type Totals struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
@@ -20,8 +20,8 @@ type Totals struct {
 	Consumers uint64 `json:"consumers"`
 }
 
-// TotalsOf returns the totals of a copy, and whether they can be compared. They cannot while the
-// copy has damaged messages that other copies have yet to replace.
+// TotalsOf returns the totals of a replica, and whether they can be compared. They cannot while the replica
+// has damaged messages that other replicas have yet to replace.
 func TotalsOf(s store.Stream) (t Totals, ok bool) {
 	st := s.State()
 	t = Totals{Messages: st.Messages, Bytes: st.Bytes + st.Overhead, First: st.FirstSeq, Last: st.LastSeq, Subjects: uint64(st.Subjects)}

@@ -12,41 +12,39 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A copy that lacks entries which the leader has cut from its log gets the machine's state instead.
-// The Raft library decides when. Its snapshot message carries no data here: it only prompts the
-// copy to request the state from the leader, part by part and at its own pace. Once the copy has
-// all parts, the library is given a snapshot at the index of that state.
+// A replica that lacks entries which the leader has compacted gets a snapshot instead. etcd/raft decides when.
+// Its MsgSnap carries no data here: it only prompts the replica to request the snapshot, part by part and at
+// its own pace. Once the replica has all parts, etcd/raft is given a snapshot at that index.
 
 const (
-	// maxCatchUps bounds how many groups of a server ask for state at the same time.
+	// maxCatchUps bounds how many groups of a server fetch a snapshot at the same time.
 	maxCatchUps = 2
-	// responseTicks is how long a part may take.
+	// responseTicks is the timeout of the request for one part.
 	responseTicks = 20
 )
 
-// catchUp tracks a copy's fetching of the state.
+// catchUp tracks a replica's progress in fetching a snapshot.
 type catchUp struct {
-	// needed: the machine lacks entries that were cut from the log, or has only part of a state.
-	// Nothing is applied, and this member does not ask for votes.
+	// needed is set while the state machine lacks compacted entries, or has only part of a snapshot. Nothing
+	// is applied, and this member does not campaign.
 	needed      bool
 	silentTicks int // since the leader was heard, while needed
 
 	queued      uint64 // the leader whose message came while too many groups were busy, 0 for none
 	busy        bool
 	tries       int    // how often it has started a transfer
-	from        uint64 // the member that is asked
+	from        uint64 // the member that serves the snapshot
 	number      uint64 // of the last request
 	answered    uint64 // number of the last request that was answered
 	ask         []byte
 	waitedTicks int // since the last request
 	at          journal.Mark
 	members     members
-	// done: the state is installed, and the library may not know yet.
+	// done is set once the snapshot is installed; etcd/raft may not know yet.
 	done bool
 }
 
-// handleSnapshot handles the leader's message that its log no longer has the entries this copy
-// needs.
+// handleSnapshot handles the leader's message that its log no longer has the entries this replica needs.
 func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	if m.GetTerm() < g.node.BasicStatus().GetTerm() {
 		return
@@ -68,7 +66,7 @@ func (g *Group) handleSnapshot(p *peer, m *pb.Message) {
 	}
 }
 
-// countCatchUps returns how many groups of this server are asking for their state.
+// countCatchUps returns how many groups of this server are fetching a snapshot.
 func (h *Host) countCatchUps() (n int) {
 	for _, g := range h.awake {
 		if g.catchUp.busy {
@@ -78,20 +76,20 @@ func (h *Host) countCatchUps() (n int) {
 	return n
 }
 
-// startCatchUps starts transfers for groups that wait for their state, up to maxCatchUps at a time.
+// startCatchUps starts transfers for groups that wait for a snapshot, up to maxCatchUps at a time.
 func (h *Host) startCatchUps() {
-	room := maxCatchUps - h.countCatchUps()
-	for i := 0; i < len(h.awake) && room > 0; i++ {
+	free := maxCatchUps - h.countCatchUps()
+	for i := 0; i < len(h.awake) && free > 0; i++ {
 		g := h.awake[(i+h.ticks)%len(h.awake)] // rotate, so that an unanswered group does not always block the same others
 		if from := g.chooseSource(); from != etcdraft.None {
 			g.requestSnapshot(g.findPeer(from), from)
-			room--
+			free--
 		}
 	}
 }
 
-// chooseSource returns the member to ask for the state now, or 0 if this copy needs no state or can
-// reach no member.
+// chooseSource returns the member to request a snapshot from, or 0 if this replica needs none or can reach no
+// member.
 func (g *Group) chooseSource() uint64 {
 	c := &g.catchUp
 	if c.busy || !c.needed && c.queued == 0 || g.err != nil || g.recovery != nil && g.recovery.leader == 0 {
@@ -99,7 +97,7 @@ func (g *Group) chooseSource() uint64 {
 	}
 	from := g.node.BasicStatus().Lead
 	if !c.needed && from != c.queued {
-		c.queued = 0 // the next leader says whether its log will do
+		c.queued = 0 // the next leader decides whether its log is enough
 		return etcdraft.None
 	}
 	// Without a leader any member will do: it also knows if this one was removed.
@@ -112,8 +110,8 @@ func (g *Group) chooseSource() uint64 {
 	return from
 }
 
-// requestSnapshot starts a transfer of the state. Every second attempt goes to a follower: a busy
-// leader works ahead of the commit index, and may never be in a state that it can send.
+// requestSnapshot starts a snapshot transfer. Every second attempt goes to a follower: a busy leader applies
+// uncommitted entries, and may never be in a state that it can send.
 func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
 	if c.tries++; c.tries%2 == 0 {
@@ -123,8 +121,7 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 	g.requestNextPart(p)
 }
 
-// findOtherMember returns another member that has a complete copy, or the given member if there is
-// none.
+// findOtherMember returns another member that has a complete replica, or the given member if there is none.
 func (g *Group) findOtherMember(p *peer, from uint64) (*peer, uint64) {
 	for _, m := range g.members.list {
 		if m.ID == g.id || m.ID == from || m.Role&Learner != 0 {
@@ -145,18 +142,18 @@ func (g *Group) requestNextPart(p *peer) {
 	g.host.send(p, &part{kind: partSnapshotRequest, group: g.name, to: c.from, from: g.id, number: c.number, at: c.at, data: c.ask})
 }
 
-// snapshotRequest is a copy's request for a part of the state, on the member that answers it.
+// snapshotRequest is a replica's request for a part of a snapshot, on the member that serves it.
 type snapshotRequest struct {
 	from  *peer
 	part  part
-	until int // the tick up to which a leader that is working ahead tries again
+	until int // the tick up to which a leader with uncommitted entries retries
 }
 
-// sendSnapshot sends a part of the state to a copy that is catching up. Any member can do so, even one
-// that was elected and does not lead yet: it may need this very copy before it can lead. asked is the
-// index that was applied when the machine was asked for the part.
+// sendSnapshot sends a part of a snapshot to a replica that is catching up. Any member can do so, even one
+// that was elected and does not lead yet: it may need this very replica before it can lead. asked is the
+// applied index at the time when the state machine was asked for the part.
 func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
-	if g.catchUp.needed || g.recovery != nil || g.applied < g.installed { // after a restart the log may have to catch up with the machine
+	if g.catchUp.needed || g.recovery != nil || g.applied < g.installed { // after a restart the log may have to catch up with the state machine
 		return
 	}
 	x := &r.part
@@ -166,37 +163,37 @@ func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
 	}
 	term, ok := g.log.Term(index)
 	if !ok {
-		return // the log was cut meanwhile, and the copy begins again
+		return // the log was compacted meanwhile, and the replica starts over
 	}
 	data, err := g.machine.Snapshot(index, ask)
 	if errors.Is(err, ErrLater) {
 		if x.at.Index, x.data = index, ask; ask == nil {
-			x.data = []byte{} // not nil: it is the first part of the state as of this index
+			x.data = []byte{} // not nil: the first part of the snapshot at this index
 		}
 		g.retries = append(g.retries, func() { g.sendSnapshot(r, asked) })
 		return
 	}
 	if errors.Is(err, store.ErrUncommitted) && g.host.ticks < r.until {
 		if len(ask) == 0 {
-			x.at.Index, x.data = 0, nil // the first part, of the state as it will be then
+			x.at.Index, x.data = 0, nil // the first part, of a snapshot that is taken at the retry
 		}
 		g.snapshotRequests = append(g.snapshotRequests, r)
 		if g.applied != asked && len(g.uncommitted) == 0 {
-			g.serveSnapshotRequests() // its work was agreed on meanwhile, and it proposes nothing until it is asked again
+			g.serveSnapshotRequests() // its entries were committed meanwhile, and it pauses until the retry
 		}
 		return
 	}
 	if err != nil || len(data) > MaxPartBytes {
 		return
 	}
-	g.snapshotSentAt, g.shownIndex = g.host.ticks, index
+	g.snapshotSentAt, g.snapshotSentIndex = g.host.ticks, index
 	g.host.send(r.from, &part{
 		kind: partSnapshot, group: g.name, to: x.from, from: g.id, number: x.number,
 		at: journal.Mark{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
 }
 
-// receiveSnapshot handles a part of the state that this copy has requested.
+// receiveSnapshot handles a part of a snapshot that this replica has requested.
 func (g *Group) receiveSnapshot(x *part) {
 	c := &g.catchUp
 	if !c.busy || x.from != c.from || x.number != c.number || x.number == c.answered {
@@ -208,11 +205,11 @@ func (g *Group) receiveSnapshot(x *part) {
 		c.at, c.members = x.at, x.members
 	}
 	if x.at != c.at || x.at.Index < max(g.log.Base().Index, g.applied) {
-		c.busy = false // the log would not go on where the state ends
+		c.busy = false // the log would not continue where the snapshot ends
 		return
 	}
 	if !c.needed && x.at.Index <= g.installed {
-		c.busy, c.done = false, true // only the log has to follow
+		c.busy, c.done = false, true // the state machine has it already; only the log must be reset
 		g.reportInstalled()
 		return
 	}
@@ -221,8 +218,8 @@ func (g *Group) receiveSnapshot(x *part) {
 		g.installPart(x, first)
 		return
 	}
-	// Persist the flag first: a copy that is killed during the transfer must not restart from a partial
-	// state.
+	// Persist the flag first: a replica that is killed during the transfer must not restart from a partial
+	// snapshot.
 	g.saved.unusable = true
 	g.writeSaved()
 	g.host.staged.installs = append(g.host.staged.installs, func() { g.installPart(x, first) })
@@ -236,8 +233,8 @@ func (g *Group) writeSaved() {
 	}
 }
 
-// noteUsable clears the unusable flag once the machine has a complete state and the log continues from
-// it.
+// noteUsable clears the unusable flag once the state machine has a complete snapshot and the log continues
+// from it.
 func (g *Group) noteUsable() {
 	if g.saved.unusable && !g.catchUp.needed && g.installed <= g.log.Last().Index {
 		g.saved.unusable = false
@@ -245,7 +242,7 @@ func (g *Group) noteUsable() {
 	}
 }
 
-// installPart passes a part of the state to the machine.
+// installPart passes a part of a snapshot to the state machine.
 func (g *Group) installPart(x *part, first bool) {
 	c := &g.catchUp
 	if !c.busy || x.number != c.number || g.err != nil {
@@ -280,7 +277,7 @@ func (g *Group) installPart(x *part, first bool) {
 	g.reportInstalled()
 }
 
-// Retry repeats the calls to the machine that returned ErrLater.
+// Retry repeats the calls to the state machine that returned ErrLater.
 func (g *Group) Retry() {
 	list := g.retries
 	g.retries = nil
@@ -292,8 +289,8 @@ func (g *Group) Retry() {
 	g.scheduleWork()
 }
 
-// reportInstalled gives the library a snapshot of the installed state. The library accepts a
-// snapshot only as a message from the leader.
+// reportInstalled tells etcd/raft of the installed snapshot. etcd/raft accepts a snapshot only as a message
+// from the leader.
 func (g *Group) reportInstalled() {
 	if g.err != nil {
 		return
@@ -301,13 +298,13 @@ func (g *Group) reportInstalled() {
 	g.processReady()
 	st := g.node.BasicStatus()
 	if st.Lead == etcdraft.None || st.Lead == g.id {
-		return // the next leader asks for it
+		return // the next leader's MsgSnap repeats this call
 	}
 	term := st.GetTerm()
 	g.step(&pb.Message{Type: pb.MsgSnap.Enum(), From: &st.Lead, To: &g.id, Term: &term, Snapshot: snapshot(g.catchUp.at, &g.catchUp.members)})
 }
 
-// replaceLog restarts the log after a snapshot that the library has accepted.
+// replaceLog restarts the log after a snapshot that etcd/raft has accepted.
 func (g *Group) replaceLog(s *pb.Snapshot) error {
 	at := journal.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	g.members, g.saved.members, g.changes = g.catchUp.members, g.catchUp.members, nil
@@ -317,8 +314,7 @@ func (g *Group) replaceLog(s *pb.Snapshot) error {
 	return g.log.Reset(at, appendSaved(nil, &g.saved))
 }
 
-// serveSnapshotRequests answers the requests for the state that arrived while this leader was working
-// ahead.
+// serveSnapshotRequests retries the snapshot requests that arrived while this leader had uncommitted entries.
 func (g *Group) serveSnapshotRequests() {
 	list := g.snapshotRequests
 	g.snapshotRequests = nil
@@ -329,7 +325,7 @@ func (g *Group) serveSnapshotRequests() {
 	}
 }
 
-// tickCatchUp gives up when an answer is lost. startCatchUps begins again.
+// tickCatchUp abandons a transfer whose response is overdue. startCatchUps starts a new one.
 func (g *Group) tickCatchUp() {
 	c := &g.catchUp
 	if c.busy && len(g.retries) == 0 {
@@ -339,8 +335,8 @@ func (g *Group) tickCatchUp() {
 	}
 }
 
-// tickIncomplete is the tick of a member that lacks the state and must not ask for votes: it only
-// forgets a leader that has been silent for too long.
+// tickIncomplete is the tick of a member that is incomplete and must not campaign: it only forgets a leader
+// that has been silent for too long.
 func (g *Group) tickIncomplete() {
 	if g.catchUp.silentTicks++; g.catchUp.silentTicks > electionTicks {
 		g.catchUp.silentTicks = 0
@@ -348,8 +344,8 @@ func (g *Group) tickIncomplete() {
 	}
 }
 
-// remindSilentReplicas makes the leader's library repeat its snapshot message to copies that are
-// behind and have not asked for the state.
+// remindSilentReplicas makes etcd/raft on the leader repeat its MsgSnap to replicas that are behind and have
+// not requested a snapshot.
 func (g *Group) remindSilentReplicas() {
 	if g.host.ticks-g.snapshotSentAt < 2*responseTicks {
 		return

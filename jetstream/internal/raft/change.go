@@ -12,10 +12,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Want sets which servers should have a copy. It is called on every copy, and the leader makes the
-// changes one at a time: a new server joins as a learner, and once all wanted servers have caught
-// up, a single change promotes them and removes the others. So the number of copies never drops
-// along the way, and a majority of both the old and the new members agrees to the change.
+// Want sets which servers should have a replica. It is called on every replica, and the leader makes the
+// changes one at a time: a new server joins as a learner, and once all wanted servers have caught up, a single
+// change promotes them and removes the others. So the number of replicas never drops along the way, and a
+// majority of both the old and the new members agrees to the change.
 //
 // A group that has fewer voters than wanted does not wait for a server that is unreachable or whose
 // learner is silent: it promotes those that have caught up, and removes nobody.
@@ -45,7 +45,7 @@ func (g *Group) changeNextMember() {
 	}
 	var wanted []uint64
 	var promote, remove []uint64
-	absent := false // a wanted server is no voter yet, and does not respond
+	absent := false // a wanted server is not a voter yet, and does not respond
 	for _, server := range g.wanted {
 		disk, here := g.host.diskOf(server)
 		m := g.members.findOnDisk(server, disk)
@@ -67,8 +67,8 @@ func (g *Group) changeNextMember() {
 		case m.Role&Learner == 0:
 		case g.isSilent(m):
 			absent = true
-		case !g.hasLearned(m.ID):
-			return // it is still learning
+		case !g.isCaughtUp(m.ID):
+			return // it is still catching up
 		default:
 			promote = append(promote, m.ID)
 		}
@@ -97,8 +97,8 @@ func (g *Group) changeNextMember() {
 	}
 }
 
-// leaveJointMembers ends a change of members that is half done. The library does that by itself when it
-// applies an entry, but not during a hand-over; if that fails, an idle group applies nothing more.
+// leaveJointMembers leaves a joint configuration. etcd/raft does that by itself when it applies an entry, but
+// not during a leadership transfer; if the transfer fails, an idle group applies nothing more.
 func (g *Group) leaveJointMembers() {
 	if g.members.isJoint() && g.applied == g.last && g.transferTicks == 0 {
 		g.proposeChange(&pb.ConfChangeV2{})
@@ -127,16 +127,16 @@ func (g *Group) matchOf(id uint64) (index uint64) {
 	return index
 }
 
-// hasLearned reports whether a learner has nearly caught up and is receiving new entries as they come.
-func (g *Group) hasLearned(id uint64) (ok bool) {
+// isCaughtUp reports whether a learner has nearly caught up and is receiving new entries as they are appended.
+func (g *Group) isCaughtUp(id uint64) (ok bool) {
 	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
 		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommitted/4 >= g.last
 	})
 	return ok
 }
 
-// silentTicks is how long a learner may be silent before others are promoted without it. Its server
-// may be up all the same, and unable to open its machine.
+// silentTicks is how long a learner may be silent before others are promoted without it. Its server may be up
+// all the same, and unable to open its state machine.
 const silentTicks = 10
 
 // isSilent reports whether a learner is unreachable, or has sent nothing for silentTicks. The first
@@ -180,10 +180,10 @@ func (g *Group) proposeVoters(promote, remove []uint64) {
 func (g *Group) proposeChange(c *pb.ConfChangeV2) {
 	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
-	g.changeIndex = g.last // or an empty entry, if the library has refused it
+	g.changeIndex = g.last // or an empty entry, if etcd/raft has refused it
 }
 
-// applyChange applies a committed change of members.
+// applyChange applies a committed membership change.
 func (g *Group) applyChange(e *pb.Entry) error {
 	var c pb.ConfChangeV2
 	if err := proto.Unmarshal(e.GetData(), &c); err != nil {
@@ -219,8 +219,8 @@ func (g *Group) applyChange(e *pb.Entry) error {
 		g.end(ErrRemoved)
 		return nil
 	}
-	// The library derives the members from the entries it knows to be committed. After a restart those
-	// must include this change: the removed members may no longer be there to ask.
+	// etcd/raft derives the members from the entries it knows to be committed. After a restart those must
+	// include this change: the removed members may no longer be there to ask.
 	g.saved.commit = max(g.saved.commit, e.GetIndex())
 	g.log.SetState(appendSaved(nil, &g.saved))
 	return g.log.Append(nil)

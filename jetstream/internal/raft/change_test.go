@@ -7,17 +7,17 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A group is to move from N3 to N4, which is heard and gets nothing. N3 stays as long as that lasts, so the group
-// can still lose a server. [JC-38]
-func TestOldCopyStaysUntilTheNewOneHasAll(t *testing.T) {
+// A group moves from N3 to N4, which is reachable but receives nothing. N3 stays a member meanwhile, so the
+// group can still lose a server. [JC-38]
+func TestOldReplicaStaysUntilNewOneCatchesUp(t *testing.T) {
 	w := newCluster(t)
-	w.pass(t, "at rest", w.settled)
+	w.tickUntil(t, "quiesced", w.settled)
 	leader := w.leader(0)
-	w.pass(t, "known to N4", func() bool { _, ok := leader.host.diskOf("N4"); return ok })
+	w.tickUntil(t, "known to N4", func() bool { _, ok := leader.host.diskOf("N4"); return ok })
 	w.cut[0][3] = true
 	w.wants[0] = []string{"N1", "N2", "N4"}
 	ticks := 0
-	w.pass(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
+	w.tickUntil(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
 	if members := leader.host.Group(groupName(0)).Members(); len(members) != 4 {
 		t.Errorf("while N4 has nothing the members are %v", members)
 	}
@@ -32,20 +32,20 @@ func TestOldCopyStaysUntilTheNewOneHasAll(t *testing.T) {
 	if err := w.start(1); err != nil {
 		t.Fatal(err)
 	}
-	w.pass(t, "moved", w.settled)
+	w.tickUntil(t, "moved", w.settled)
 }
 
-// A group of one is to be three, and one of the new servers is heard and never responds. The other one becomes a
-// voter without it, whichever comes first, and the silent one follows when it responds.
+// A group grows from one to three, and one of the new servers is reachable but never responds. The other one
+// becomes a voter without it, in either order, and the silent one follows once it responds.
 func TestGrowthPassesASilentLearner(t *testing.T) {
 	for silent := 1; silent <= 2; silent++ {
 		w := newCluster(t)
 		w.wants[0] = []string{"N1"}
-		w.pass(t, "alone", w.settled)
+		w.tickUntil(t, "alone", w.settled)
 		g := w.servers[0].host.Group(groupName(0))
 		w.cut[0][silent] = true
 		w.wants[0] = []string{"N1", "N2", "N3"}
-		ticks := w.pass(t, "two voters", func() bool { return g.members.countVoters() == 2 && !g.members.isJoint() })
+		ticks := w.tickUntil(t, "two voters", func() bool { return g.members.countVoters() == 2 && !g.members.isJoint() })
 		if ticks > 2*silentTicks {
 			t.Errorf("with N%d silent it took %d ticks", silent+1, ticks)
 		}
@@ -56,15 +56,15 @@ func TestGrowthPassesASilentLearner(t *testing.T) {
 			t.Fatalf("with N%d silent nothing is acknowledged:%s", silent+1, w)
 		}
 		w.cut[0][silent] = false
-		w.pass(t, "three voters", func() bool { return w.settled() && g.members.countVoters() == 3 })
+		w.tickUntil(t, "three voters", func() bool { return w.settled() && g.members.countVoters() == 3 })
 	}
 }
 
-// A group of three is to be one, and its leader is cut off in the middle of that change. It is a majority of the
-// new members and not of the old ones: it acknowledges nothing before it hears them again.
+// A group shrinks from three to one, and its leader is cut off in the middle of that change. It is a majority
+// of the new members but not of the old ones, so it acknowledges nothing until it reaches them again.
 func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 	w := newCluster(t)
-	w.pass(t, "at rest", w.settled)
+	w.tickUntil(t, "quiesced", w.settled)
 	leader := w.leader(0)
 	g := leader.host.Group(groupName(0))
 	before := g.Members()
@@ -88,18 +88,18 @@ func TestChangeOfMembersNeedsBothMajorities(t *testing.T) {
 		t.Fatalf("the leader has acknowledged an entry alone, with the members %v", g.Members())
 	}
 	w.cut = [simServers][simServers]bool{}
-	w.pass(t, "acknowledged", func() bool { return w.stats.acked == 1 && len(g.Members()) == 1 })
+	w.tickUntil(t, "acknowledged", func() bool { return w.stats.acked == 1 && len(g.Members()) == 1 })
 }
 
-// A server was removed from a group, and its log is gone. A leader that has not heard of that speaks to the member
-// that it was. It does not become that member again: without its log it would vote for anybody.
-func TestRemovedMemberIgnoresItsOldNumber(t *testing.T) {
+// A server was removed from a group, and its log is gone. A leader that has not heard of that speaks to the
+// member that it was. It does not become that member again: without its log it would vote for anybody.
+func TestRemovedMemberIgnoresItsOldID(t *testing.T) {
 	w := newCluster(t)
-	w.pass(t, "at rest", w.settled)
+	w.tickUntil(t, "quiesced", w.settled)
 	leader, removed := w.leader(0), w.servers[2]
 	g, id := leader.host.Group(groupName(0)), removed.host.Group(groupName(0)).id
 	w.wants[0] = []string{"N1", "N2", "N4"}
-	w.pass(t, "moved", w.settled)
+	w.tickUntil(t, "moved", w.settled)
 	heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(g.term)}
 	leader.host.send(leader.host.peer(removed.name), &part{kind: partMessage, group: g.name, to: id, from: g.id, message: heartbeat})
 	w.cut[2][0] = true // so that the leader cannot tell it again

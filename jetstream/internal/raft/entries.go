@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// A leader is at most this far ahead of what has been agreed on.
+// Limits on a leader's uncommitted entries.
 const (
 	maxUncommitted      = 64
 	maxUncommittedBytes = 8 << 20
@@ -22,17 +22,18 @@ const (
 var (
 	// ErrNotLeader means that this server does not lead the group, or not yet.
 	ErrNotLeader = errors.New("not the leader of the group")
-	// ErrTooManyUncommitted means that too many entries are not agreed on yet: try again after a Release.
+	// ErrTooManyUncommitted means that the leader has too many uncommitted entries: retry after a call of
+	// Committed.
 	ErrTooManyUncommitted = errors.New("too much is not agreed on yet")
-	// ErrTransferring means that the leader is about to hand over.
+	// ErrTransferring means that the leader is about to transfer leadership.
 	ErrTransferring = errors.New("the leader of the group is handing over")
 )
 
-// Propose calls entry with the next index and appends the result to the log, unless it is nil. The
-// machine must have applied the entry by the time entry returns. It later gets Release if the entry
-// is agreed on, or Follow if it is not.
+// Propose calls entry with the next index and appends the result to the log, unless it is nil. The state
+// machine must have applied the entry by the time entry returns. It later gets Committed if the entry is
+// committed, or Follow if it is not.
 func (g *Group) Propose(entry func(index uint64) []byte) error {
-	g.processReady() // the library may add entries of its own
+	g.processReady() // etcd/raft may add entries of its own
 	switch {
 	case !g.leads:
 		return ErrNotLeader
@@ -49,7 +50,7 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 	}
 	g.uncommitted = append(g.uncommitted, len(data))
 	g.uncommittedBytes += len(data)
-	if len(data) == 0 || len(data) > MaxEntryBytes {
+	if len(data) == 0 || len(data) > maxEntryBytes {
 		g.end(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
 		return g.err
 	}
@@ -61,7 +62,7 @@ func (g *Group) Propose(entry func(index uint64) []byte) error {
 	return g.err
 }
 
-// processReady handles everything that the library has ready: writes, committed entries and messages.
+// processReady handles everything that etcd/raft has ready: writes, committed entries and messages.
 func (g *Group) processReady() {
 	for g.err == nil && g.node.HasReady() {
 		var ready etcdraft.Ready
@@ -90,12 +91,12 @@ func (g *Group) processReady() {
 	}
 }
 
-// noteLeader reports a change of leader to the machine, before the machine gets any entry from the
+// noteLeader reports a change of leader to the state machine, before the state machine gets any entry from the
 // new leader.
 func (g *Group) noteLeader() {
 	st := g.node.BasicStatus()
 	if g.recovery != nil && st.RaftState == etcdraft.StateLeader {
-		g.endRecovery() // enough others have said that they have no more
+		g.endRecovery() // enough other members have reported that their logs are no longer
 	}
 	if g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == g.term {
 		return
@@ -106,14 +107,14 @@ func (g *Group) noteLeader() {
 	}
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.uncommitted, g.uncommittedBytes, g.successor, g.transferTicks = false, leader, g.host.ticks, nil, 0, 0, 0
-		g.answered = g.asked
+		g.readConfirmed = g.readRequested
 		g.changeIndex = 0 // another leader may have replaced that entry
 		g.machine.Follow(leader)
 	}
 }
 
-// writeLog puts entries, votes and an installed state into the log. The library's replies about
-// them are sent when they are durable.
+// writeLog appends entries, votes and an installed snapshot to the log. etcd/raft's responses to them are sent
+// once they are durable.
 func (g *Group) writeLog(m *pb.Message) {
 	h := g.host
 	needed := len(m.GetEntries()) > 0 || m.GetSnapshot() != nil
@@ -156,8 +157,7 @@ func (g *Group) writeLog(m *pb.Message) {
 	}
 }
 
-// passReply passes on a reply of the library that had to wait: to another member, or to the library
-// itself.
+// passReply delivers a response that was waiting for a write: to another member, or to the local Raft node.
 func (g *Group) passReply(m *pb.Message) {
 	if g.err != nil {
 		return
@@ -180,7 +180,7 @@ func (g *Group) step(m *pb.Message) {
 	g.scheduleWork()
 }
 
-// applyCommitted applies the entries that were agreed on.
+// applyCommitted applies the entries that were committed.
 func (g *Group) applyCommitted(m *pb.Message) {
 	if g.catchUp.needed {
 		g.waiting = append(g.waiting, m)
@@ -211,7 +211,7 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 	index := e.GetIndex()
 	switch {
 	case len(e.GetData()) == 0:
-		// The first entry of a leader: it has everything that was agreed on before.
+		// A new leader's empty entry: all entries of earlier terms are now applied.
 		st := g.node.BasicStatus()
 		if !g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == e.GetTerm() {
 			g.leads, g.term, g.leader, g.leaderSince = true, e.GetTerm(), g.host.opt.Server, g.host.ticks
@@ -255,7 +255,7 @@ func (g *Group) send(m *pb.Message) {
 		if d := g.recovery; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.enough {
 			g.endRecovery()
 		}
-		// The library also confirms messages that only carry the commit index. Nobody waits for those replies.
+		// etcd/raft also confirms messages that only carry the commit index. Nobody waits for those replies.
 		at := journal.Mark{Index: m.GetIndex(), Term: m.GetTerm()}
 		if at.Term == g.confirmed.Term && at.Index <= g.confirmed.Index {
 			g.host.sendLater(p, x)
@@ -266,9 +266,9 @@ func (g *Group) send(m *pb.Message) {
 	g.host.send(p, x)
 }
 
-// mustSendCommit reports whether a message without entries, which only carries the commit index,
-// must be sent at once: because the copy serves reads, because the members have changed, or because
-// the message probes for where the copy's log diverges.
+// mustSendCommit reports whether a message without entries, which only carries the commit index, must be sent
+// at once: because the replica serves reads, because the members have changed, or because the message probes
+// for where the replica's log diverges.
 func (g *Group) mustSendCommit(m *pb.Message) bool {
 	if r, ok := g.machine.(Reader); !ok || r.IsRead() || g.memberChange > 0 && m.GetCommit() >= g.memberChange {
 		return true
@@ -280,8 +280,8 @@ func (g *Group) mustSendCommit(m *pb.Message) bool {
 	return !follows
 }
 
-// Synced records that the machine has everything up to an index on disk, so the log may be cut
-// there. A copy that lacks some of those entries then gets the machine's state instead.
+// Synced records that the state machine has everything up to an index on disk, so the log may be compacted up
+// to there. A replica that lacks some of those entries then gets a snapshot instead.
 func (g *Group) Synced(index uint64) error {
 	index = min(index, g.applied, g.lastUnneeded())
 	if g.err != nil || index <= g.log.Base().Index || g.recovery != nil && g.recovery.waiting {
@@ -292,18 +292,18 @@ func (g *Group) Synced(index uint64) error {
 	return g.log.Compact(index, appendSaved(nil, &g.saved))
 }
 
-// maxKeptBytes is the size up to which a log is kept for copies that are behind.
+// maxKeptBytes is the size up to which a log is kept for replicas that are behind.
 const maxKeptBytes = 512 << 20
 
-// lastUnneeded returns the last entry that no reachable copy still needs from this log. A copy that is
-// receiving the state needs all entries after that state: under load it would never finish otherwise.
+// lastUnneeded returns the last entry that no reachable replica still needs from this log. A replica that is
+// receiving a snapshot needs all entries after it: under load it would never finish otherwise.
 func (g *Group) lastUnneeded() uint64 {
 	index := g.applied
 	if g.err != nil || g.log.Bytes() > maxKeptBytes {
 		return index
 	}
-	if g.shownIndex > 0 && g.host.ticks-g.snapshotSentAt < 2*responseTicks {
-		index = g.shownIndex
+	if g.snapshotSentIndex > 0 && g.host.ticks-g.snapshotSentAt < 2*responseTicks {
+		index = g.snapshotSentIndex
 	}
 	for i := range g.members.list {
 		if m := &g.members.list[i]; g.leads && m.ID != g.id && g.host.reaches(m) && !g.isFull(m) {

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Frame between two servers. Numbers are uvarints where no size is given; fixed ones are
+// The format of a frame between two servers. Numbers are uvarints where no size is given; fixed ones are
 // little endian.
 //
 //	version 1 | disk 8 | run 8 | place 8 | to 8 | parts...
@@ -22,60 +22,60 @@ import (
 //
 //	kind 1 | group: length, name | to | from | ...
 //
-// with the members' numbers and, by its kind:
+// with the members' IDs and, by its kind:
 //
 //	message: type 1 | flags 1 | term | log term | index | commit | hint | entries: n, (term, kind 1, length, bytes)...
-//	rest:    term | index
-//	removed, left out, alive:
-//	ask:     number | index | length, bytes
-//	state:   number | index | term | members | length, bytes
-//	doubt:   last term | last index | agreed term | agreed index | term | known 1
+//	quiesce: term | index
+//	removed, left out, alive: nothing
+//	snapshot request: number | index | length, bytes
+//	snapshot: number | index | term | members | length, bytes
+//	recovering: last term | last index | committed term | committed index | term | known 1
 //	log end: last term | last index | term, 0 if it does not lead | known 1
 //	heard:   disk 8 | run 8 | place 8       (without group)
 //	confirmed: disk 8 | run 8 | place 8     (without group)
 //
-// All input is checked against these limits, and for anything that would make the library panic.
+// All input is checked against these limits, and for anything that would make etcd/raft panic.
 const (
 	frameVersion = 1
 	frameHead    = 1 + 4*8
 
 	// frameBytes is the size at which a frame is sent and a new one begun.
 	frameBytes = 1 << 20
-	// KeptFrameBytes is the size up to which the memory of a frame is used again for the next.
+	// KeptFrameBytes is the size up to which a frame's buffer is reused.
 	KeptFrameBytes = 256 << 10
-	// MaxPartBytes bounds a part of a machine's state.
+	// MaxPartBytes bounds a part of a snapshot.
 	MaxPartBytes = 1 << 20
-	// MaxEntryBytes bounds an entry.
-	MaxEntryBytes = journal.MaxEntryBytes
-	// maxEntries bounds the entries of one message, which take more room in memory than on the wire.
+	// maxEntryBytes bounds an entry.
+	maxEntryBytes = journal.MaxEntryBytes
+	// maxEntries bounds the entries of one message, which take more space in memory than on the wire.
 	maxEntries = 1 << 14
-	// MaxFrameBytes bounds a frame: one entry of the largest size, behind others.
-	MaxFrameBytes = MaxEntryBytes + 2*frameBytes
+	// maxFrameBytes bounds a frame: one entry of the largest size, after other parts.
+	maxFrameBytes = maxEntryBytes + 2*frameBytes
 )
 
 type partKind uint8
 
 const (
-	partMessage         partKind = 1 + iota // of the library
-	partQuiesce                             // the group rests: no more heartbeats
+	partMessage         partKind = 1 + iota // an etcd/raft message
+	partQuiesce                             // the group quiesces: no more heartbeats
 	partRemoved                             // the receiver is no longer a member
-	partSnapshotRequest                     // requests a part of the state
-	partSnapshot                            // a part of the state
+	partSnapshotRequest                     // requests a part of a snapshot
+	partSnapshot                            // a part of a snapshot
 	partHeard                               // the last mark heard from the receiver
 	partConfirmed                           // the sender has that mark in its journal
 	partLeftOut                             // the receiver is no longer a member, and its data may differ (rescue.go)
 	partAlive                               // the sender believes it is a member; the receiver answers if it is not
-	partRecovering                          // the sender may have lost entries, and asks where the receiver's log ends (doubt.go)
-	partLogEnd                              // the answer to partRecovering
+	partRecovering                          // the sender may have lost entries, and asks where the receiver's log ends
+	partLogEnd                              // the response to partRecovering
 )
 
 // Flags of a message.
 const (
 	flagReject   = 1 << iota
-	flagTransfer // the vote is asked for by order of the leader
+	flagTransfer // the vote request is part of a leadership transfer
 )
 
-// campaignTransfer is the context by which the library recognizes such vote requests.
+// campaignTransfer is the context by which etcd/raft recognizes such vote requests.
 const campaignTransfer = "CampaignTransfer"
 
 var errFrame = errors.New("frame is malformed")
@@ -103,12 +103,12 @@ type part struct {
 	group     string
 	to, from  uint64
 	message   *pb.Message  // message
-	at        journal.Mark // rest, ask, state, doubt, log end
-	committed journal.Mark // doubt: the last entry that the sender knows to be agreed on
-	known     bool         // doubt: the sender accepts the receiver's messages; log end: the sender has the agreed entry
-	number    uint64       // ask, state; doubt, log end: a term
-	members   members      // state
-	data      []byte       // ask, state
+	at        journal.Mark // quiesce, snapshot request, snapshot, recovering, log end
+	committed journal.Mark // recovering: the last entry that the sender knows to be committed
+	known     bool         // recovering: the sender accepts the receiver's messages; log end: it has that entry
+	number    uint64       // snapshot request, snapshot: of the request; recovering, log end: a term
+	members   members      // snapshot
+	data      []byte       // snapshot request, snapshot
 	mark      mark         // heard, confirmed
 }
 
@@ -200,18 +200,17 @@ func validName(name string) bool {
 	return name != "" && len(name) <= journal.MaxNameBytes && name[0] != '$'
 }
 
-// validMember reports whether id is valid for a member. The library reserves the highest values.
+// validMember reports whether id is valid for a member. etcd/raft reserves the highest values.
 func validMember(id uint64) bool { return id > 0 && id < math.MaxUint32 }
 
-// fromPeers are the message types that another server may send. All others are internal to the
-// library.
+// fromPeers are the message types that another server may send. All others are internal to etcd/raft.
 var fromPeers = map[pb.MessageType]bool{
 	pb.MsgApp: true, pb.MsgAppResp: true, pb.MsgVote: true, pb.MsgVoteResp: true, pb.MsgPreVote: true, pb.MsgPreVoteResp: true,
 	pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true, pb.MsgTimeoutNow: true, pb.MsgSnap: true,
 }
 
-// isHeartbeat reports whether a message is a heartbeat or its answer. Their hint carries the
-// library's counter of read index requests, 0 if none is open.
+// isHeartbeat reports whether a message is a heartbeat or its response. Their hint carries etcd/raft's counter
+// of read index requests, 0 if none is open.
 func isHeartbeat(kind pb.MessageType) bool {
 	return kind == pb.MsgHeartbeat || kind == pb.MsgHeartbeatResp
 }
@@ -240,7 +239,7 @@ func appendMessage(b []byte, m *pb.Message) []byte {
 	return b
 }
 
-// readMessage reads a message. Its entries' data are parts of the frame.
+// readMessage decodes a message. The data of its entries aliases the frame.
 func readMessage(v *store.Varints) (*pb.Message, error) {
 	kind, flags := pb.MessageType(v.Byte()), v.Byte()
 	term, logTerm, index, commit, hint := v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
@@ -263,7 +262,7 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 	for i := range n {
 		e := journal.Entry{Mark: journal.Mark{Index: index + 1 + uint64(i), Term: v.Uint()}, Kind: v.Byte()}
 		e.Data = v.Bytes(v.Count(1))
-		if e.Term < last || e.Term > term || e.Kind != byte(pb.EntryNormal) && e.Kind != byte(pb.EntryConfChangeV2) || len(e.Data) > MaxEntryBytes {
+		if e.Term < last || e.Term > term || e.Kind != byte(pb.EntryNormal) && e.Kind != byte(pb.EntryConfChangeV2) || len(e.Data) > maxEntryBytes {
 			return nil, errFrame
 		}
 		last = e.Term

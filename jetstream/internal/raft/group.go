@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// ErrRemoved is why a group ends on a server that does not belong to it any more.
+// ErrRemoved is the error with which a group ends on a server that was removed from it.
 var ErrRemoved = errors.New("server was removed from the group")
 
 // Group is one server's member of a group.
@@ -36,40 +36,40 @@ type Group struct {
 	// What has been applied.
 	applied   uint64
 	members   members       // as of applied
-	changes   []change      // behind the base of the log
-	installed uint64        // the machine has everything up to here, applied or not
-	announced uint64        // what the leader has last called agreed on; the library knows only the part that is here
-	waiting   []*pb.Message // to apply, while the machine is being installed
+	changes   []change      // those after the base of the log
+	installed uint64        // the state machine has everything up to here, applied or not
+	announced uint64        // the leader's last commit index; etcd/raft caps it at the end of the local log
+	waiting   []*pb.Message // committed entries to apply once the snapshot is installed
 
-	// Of a leader.
-	leader           string // as last reported to the machine
+	// Leadership.
+	leader           string // as last reported to the state machine
 	leaderSince      int    // the tick when that began
 	leads            bool
 	term             uint64
 	last             uint64 // the last entry of the log
-	uncommitted      []int  // sizes of own entries that are not agreed on
+	uncommitted      []int  // sizes of this leader's uncommitted entries
 	uncommittedBytes int
-	asked            uint64   // the last question whether it still leads
-	answered         uint64   // the last one that needs no more answers
-	wanted           []string // servers that shall have a copy
-	observers        []string // servers that shall follow without a vote
-	changeIndex      uint64   // index of the last change of members that it has proposed
-	memberChange     uint64   // index of a change of members that others may not know to be agreed on, 0 for none
-	successor        uint64   // the member that it hands over to
-	transferTicks    int      // ticks left for it
+	readRequested    uint64   // the number of the last read index request
+	readConfirmed    uint64   // the last one that was confirmed or abandoned
+	wanted           []string // servers that should have a replica
+	observers        []string // servers that should follow without a vote
+	changeIndex      uint64   // index of the last membership change that it has proposed
+	memberChange     uint64   // index of a membership change whose commit others may not know of, 0 for none
+	successor        uint64   // the target of a leadership transfer
+	transferTicks    int      // until the transfer times out
 
 	learnerHeard map[uint64]int // by member: the tick when a learner last sent something
 
-	snapshotSentAt int    // the tick when a copy was last sent a part of the state
-	shownIndex     uint64 // the index of that state
+	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
+	snapshotSentIndex uint64 // the index of that snapshot
 
-	campaignTicks int    // ticks left in which to ask for votes soon
-	newcomer      Member // the last sender that this copy does not know as a member yet
+	campaignTicks int    // ticks left for campaignSoon
+	newcomer      Member // the last sender that this replica does not know as a member yet
 
-	recovery         *recovery // nil unless this member is in doubt
+	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
-	retries          []func()          // calls to the machine that returned ErrLater
-	snapshotRequests []snapshotRequest // that wait while the leader works ahead
+	retries          []func()          // calls to the state machine that returned ErrLater
+	snapshotRequests []snapshotRequest // deferred while the leader has uncommitted entries
 }
 
 // change records the members from an index on.
@@ -90,11 +90,11 @@ func (g *Group) Leads() bool { return g.leads }
 // Leader returns the server that leads, "" if none is known.
 func (g *Group) Leader() string { return g.leader }
 
-// Members returns all members, sorted by their numbers.
+// Members returns all members, sorted by their IDs.
 func (g *Group) Members() []Member { return slices.Clone(g.members.list) }
 
-// Current reports whether this member has a leader and has applied everything that it knows to be
-// agreed on. A leader's heartbeat does not tell how much a member lacks; its entries do. [JC-91]
+// Current reports whether this member has a leader and has applied everything that it knows to be committed. A
+// heartbeat does not reveal how far behind a member is; a MsgApp does. [JC-91]
 func (g *Group) Current() bool {
 	if !g.leads && g.applied < max(g.announced, 1) {
 		return false
@@ -114,10 +114,10 @@ type Progress struct {
 	Gone bool
 }
 
-// Learns reports whether the copy does not have everything yet.
+// Learns reports whether the member is a learner, and so may be incomplete.
 func (c *Progress) Learns() bool { return c.Role&Learner != 0 }
 
-// Progress returns the other members, sorted by their numbers.
+// Progress returns the other members, sorted by their IDs.
 func (g *Group) Progress() (list []Progress) {
 	for i := range g.members.list {
 		m := &g.members.list[i]
@@ -136,11 +136,11 @@ func (g *Group) Progress() (list []Progress) {
 	return list
 }
 
-// BootstrapID is the number of the member that begins a group.
+// BootstrapID is the ID of the member that bootstraps a group.
 const BootstrapID = 1
 
-// Bootstrap creates a new group with one member, on this server. Want adds others. The log begins after
-// the last entry that the machine has applied.
+// Bootstrap creates a new group with one member, on this server. Want adds others. The log begins after the
+// last entry that the state machine has applied.
 func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	if h.err != nil {
 		return nil, h.err
@@ -216,8 +216,8 @@ func (h *Host) newGroup(name string, machine StateMachine, s saved) (*Group, err
 	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, installed: machine.Applied()}, nil
 }
 
-// start opens the Raft node at the base of the log. Entries that the machine already has are
-// skipped, except for changes of members.
+// start opens the Raft node at the base of the log. Entries that the state machine already has are skipped,
+// except for membership changes.
 func (g *Group) start() error {
 	base := g.log.Base()
 	g.applied, g.last, g.members = base.Index, g.log.Last().Index, g.saved.members
@@ -252,8 +252,8 @@ func (g *Group) start() error {
 	return g.err
 }
 
-// callRaft runs f, which calls the library. The library panics when it finds its log
-// inconsistent, and on some unexpected messages; such a panic ends this group and no other.
+// callRaft runs f, which calls etcd/raft. etcd/raft panics when it finds its log inconsistent, and on some
+// unexpected messages; such a panic ends this group and no other.
 func (g *Group) callRaft(f func() error) {
 	if g.err != nil {
 		return

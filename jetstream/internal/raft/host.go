@@ -17,8 +17,8 @@ import (
 // TickInterval is how often Tick is to be called.
 const TickInterval = 100 * time.Millisecond
 
-// QuiescedTicks is how many ticks a host at rest may make at once. It is far enough below goneTicks
-// for a heartbeat to be late by most of a second.
+// QuiescedTicks is how many ticks a quiesced host may run at once. It is far enough below goneTicks for a
+// heartbeat to be late by most of a second.
 const QuiescedTicks = 3
 
 // Intervals and timeouts, in ticks.
@@ -26,49 +26,49 @@ const (
 	electionTicks  = 10 // without a leader, and up to twice that
 	heartbeatTicks = 1
 	goneTicks      = 15 // without a frame, until a server counts as gone
-	quiesceTicks   = 20 // without anything new, until a group rests
+	quiesceTicks   = 20 // of idleness, until a group quiesces
 	heardTicks     = 10 // between writes of the other servers' marks
 )
 
-// Options are what a host needs. All are required.
+// Options configure a Host. All are required.
 type Options struct {
 	Server    string // the name of this server
 	Journal   *journal.Journal
 	Transport Transport
-	// Join returns a new machine for a group that has added this server, or nil if the group must not
-	// be here, or not yet.
+	// Join returns a new state machine for a group that has added this server, or nil if the group must not be
+	// here, or not yet.
 	Join func(group string) StateMachine
 	// Boot is a number that changes when the computer restarts and unsynced data is lost, 0 if unknown.
 	Boot uint64
 	// Unsynced is set if entries may be confirmed before they are synced, in a journal that allows it.
 	Unsynced bool
-	// AllCurrent reports whether the other servers understand members in doubt (doubt.go) and a leader's
-	// questions (confirm.go). Those of earlier versions do not.
+	// AllCurrent reports whether the other servers support recovery (recovery.go) and read index requests
+	// (readindex.go). Earlier versions do not.
 	AllCurrent func() bool
 }
 
-// Host has all groups of a server. See the package comment for how it is driven.
+// Host runs all groups of a server. See the package comment for how it is driven.
 type Host struct {
 	opt          Options
-	self         mark // this journal now
+	self         mark // the current position of this server's journal
 	runs         []run
 	heard        []mark // of other disks
-	heardChanged bool   // in heard, not written down yet
+	heardChanged bool   // heard has changes that are not in the journal yet
 	heardLog     *journal.Log
 	bootLog      *journal.Log
-	untold       bool // groups have written something that self.place does not cover yet
-	forgetful    bool // the power has failed since this server confirmed what was not synced
+	placeIsStale bool // groups have written something that self.place does not cover yet
+	lostPower    bool // the power has failed since this server confirmed unsynced entries
 
 	groups  []*Group // by name
-	awake   []*Group // those with a clock
+	awake   []*Group // those that are not quiesced
 	dirty   []*Group // those with something to do
 	peers   []*peer  // by name
 	staged  *Batch   // collects the next batch
-	writing *Batch   // the one under way
+	writing *Batch   // the one being written
 	ticks   int
 	err     error
-	// requests numbers the requests for parts of a state. It starts at a random value, so that a late
-	// answer to an earlier run is not mistaken for an answer to this one.
+	// requests numbers the requests for parts of a snapshot. It starts at a random value, so that a late
+	// response to an earlier run is not mistaken for a response to this one.
 	requests uint64
 }
 
@@ -77,9 +77,9 @@ type Batch struct {
 	journal *journal.Batch
 	groups  []*Group
 	replies []reply
-	// restarted are groups whose log begins anew with it: they are opened again when it is written.
+	// restarted are the groups whose logs this batch resets. They are reopened once it is written.
 	restarted []*Group
-	installs  []func() // parts of states that wait for it
+	installs  []func() // snapshot parts to install once it is written
 }
 
 // reply is a group's message that may be sent only after a batch is written.
@@ -202,8 +202,8 @@ func (h *Host) Close(name string) {
 	}
 }
 
-// Forget removes all that the journal has of a group which is gone on all servers: from now
-// on Options.Join must refuse it.
+// Forget removes a group that was deleted on all servers from the journal. From then on Options.Join must
+// refuse it.
 func (h *Host) Forget(name string) {
 	if g := h.Group(name); g != nil {
 		g.end(ErrRemoved)
@@ -239,8 +239,8 @@ func (h *Host) Tick() {
 	h.startCatchUps()
 }
 
-// Quiesced reports whether there are groups, and all of them rest. Until one wakes, the owner may save
-// up QuiescedTicks ticks and make them in a row: the other servers then get one heartbeat for all.
+// Quiesced reports whether there are groups, and all of them are quiesced. Until one wakes, the owner may run
+// QuiescedTicks ticks at once: the other servers then get one heartbeat for all of them.
 func (h *Host) Quiesced() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
 
 // Receive handles a frame from another server, and keeps the slice. Malformed input is dropped with
@@ -249,17 +249,17 @@ func (h *Host) Receive(from string, frame []byte) error {
 	if h.err != nil {
 		return nil
 	}
-	if from == "" || from == h.opt.Server || len(from) > maxServerBytes || len(frame) < frameHead || len(frame) > MaxFrameBytes || frame[0] != frameVersion {
+	if from == "" || from == h.opt.Server || len(from) > maxServerBytes || len(frame) < frameHead || len(frame) > maxFrameBytes || frame[0] != frameVersion {
 		return fmt.Errorf("frame of %d bytes from %q: %w", len(frame), from, errFrame)
 	}
 	v := store.Varints{Rest: frame[1:]}
 	now := readMark(&v)
 	to := binary.LittleEndian.Uint64(v.Bytes(8))
 	p := h.peer(from)
-	believed := h.acceptRun(p, now)
-	if believed {
+	accepted := h.acceptRun(p, now)
+	if accepted {
 		h.heardFrom(p, now)
-		believed = to == h.self.disk+h.self.run
+		accepted = to == h.self.disk+h.self.run
 	}
 	for len(v.Rest) > 0 && h.err == nil {
 		x, err := readPart(&v)
@@ -275,7 +275,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 			h.send(p, &part{kind: partConfirmed, mark: x.mark})
 		case x.kind == partConfirmed:
 			h.confirmRun(p, now, x.mark)
-		case believed:
+		case accepted:
 			h.dispatch(p, &x)
 		}
 	}
@@ -286,7 +286,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 func (h *Host) heardFrom(p *peer, now mark) {
 	p.silent = 0
 	if p.run != now.run {
-		p.run, p.out = now.run, nil // what it holds was for the run before
+		p.run, p.out = now.run, nil // the pending frame was for the previous run
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
@@ -300,7 +300,7 @@ func (h *Host) heardFrom(p *peer, now mark) {
 	}
 }
 
-// dispatch hands a part to its group.
+// dispatch passes a part to its group.
 func (h *Host) dispatch(p *peer, x *part) {
 	g := h.Group(x.group)
 	if g == nil {
@@ -317,7 +317,7 @@ func (h *Host) dispatch(p *peer, x *part) {
 	case g.id < x.to: // this server was added again under a new ID: announce the old one, to be told that it is removed
 		h.send(p, &part{kind: partAlive, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescued && g.members.find(x.from) == nil:
-		g.rejectFormerMember(p, x.from) // it knows this one by an older number
+		g.rejectFormerMember(p, x.from) // the sender knows this member by an older ID
 	}
 }
 
@@ -329,7 +329,7 @@ func (h *Host) Work() *Batch {
 		h.dirty = h.dirty[1:]
 		g.dirty = false
 		if g.processReady(); g.leads && g.isGrowing() {
-			g.changeNextMember() // without waiting for a tick: somebody may wait for a new stream
+			g.changeNextMember() // without waiting for a tick: a client may be waiting for a new stream
 		}
 	}
 	for _, p := range h.peers {
@@ -348,8 +348,7 @@ func (h *Host) Work() *Batch {
 	return b
 }
 
-// Written notes that a batch has been written, or that it never will be, which ends all
-// groups.
+// Written records the result of writing a batch. An error ends all groups.
 func (h *Host) Written(b *Batch, err error) {
 	h.writing = nil
 	for _, g := range b.restarted {
@@ -362,9 +361,9 @@ func (h *Host) Written(b *Batch, err error) {
 		return
 	}
 	h.opt.Journal.Finish(b.journal)
-	h.untold = h.untold || len(b.groups) > 0
-	if h.untold && b.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
-		h.self.place, h.untold = h.opt.Journal.Place(), false
+	h.placeIsStale = h.placeIsStale || len(b.groups) > 0
+	if h.placeIsStale && b.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
+		h.self.place, h.placeIsStale = h.opt.Journal.Place(), false
 	}
 	for _, g := range b.groups {
 		if g.writes == b {

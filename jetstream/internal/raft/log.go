@@ -12,8 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// saved is the state of a group's log: what a server must not forget, and who the
-// members were where the log begins.
+// saved is the persistent state of a group's log: Raft's hard state, and the members at the log's base.
 type saved struct {
 	id      uint64 // of this server's member
 	term    uint64
@@ -23,10 +22,10 @@ type saved struct {
 	// removed: this member was removed, and a leader that does not know that must not bring it back.
 	// Without its log it would vote for anybody.
 	removed bool
-	// recovering: this member may have forgotten entries that it has confirmed (doubt.go).
+	// recovering: this member may have lost entries that it has confirmed (recovery.go).
 	recovering bool
-	// unusable: the machine's data must not be used, because it is a partial state or differs from the
-	// other copies.
+	// unusable: the state machine's data must not be used, because it is a partial snapshot or differs from
+	// the other replicas.
 	unusable bool
 }
 
@@ -73,13 +72,13 @@ func parseSaved(b []byte) (s saved, err error) {
 	return s, nil
 }
 
-// storage presents a group's log to the library. It includes entries that are still on their way to
-// disk: the library asks for them only when it knows that they are written.
+// storage presents a group's log to etcd/raft. It includes entries that are still on their way to disk:
+// etcd/raft asks for them only when it knows that they are written.
 type storage struct{ *Group }
 
 // InitialState implements etcdraft.Storage.
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
-	// The machine may be ahead of the saved commit index.
+	// The state machine may be ahead of the saved commit index.
 	commit := min(max(s.saved.commit, s.log.Base().Index, s.installed), s.log.Last().Index)
 	return &pb.HardState{Term: &s.saved.term, Vote: &s.saved.vote, Commit: &commit}, s.saved.members.confState(), nil
 }
@@ -116,8 +115,7 @@ func (s storage) LastIndex() (uint64, error) { return s.log.Last().Index, nil }
 // FirstIndex implements etcdraft.Storage.
 func (s storage) FirstIndex() (uint64, error) { return s.log.Base().Index + 1, nil }
 
-// Snapshot implements etcdraft.Storage. The snapshot has no data: its receiver asks for the state
-// (catchup.go).
+// Snapshot implements etcdraft.Storage. The snapshot has no data: its receiver requests that (catchup.go).
 func (s storage) Snapshot() (*pb.Snapshot, error) {
 	term, ok := s.log.Term(s.applied)
 	if !ok {
@@ -139,8 +137,7 @@ func fromRaft(e *pb.Entry) journal.Entry {
 	return journal.Entry{Mark: journal.Mark{Index: e.GetIndex(), Term: e.GetTerm()}, Kind: byte(e.GetType()), Data: e.Data}
 }
 
-// logger discards the library's log lines. Its panics end the group concerned, see
-// Group.callRaft.
+// logger discards etcd/raft's log lines. Its panics end the group concerned, see Group.callRaft.
 type logger struct{}
 
 func (logger) Debug(...any)              {}

@@ -9,8 +9,7 @@ import (
 	"slices"
 )
 
-// sum is over all entries that a machine has had, in their order. Two machines with one
-// sum have had the same.
+// sum is a checksum over all entries that a state machine has applied, in order.
 type sum struct {
 	count uint64
 	hash  uint64
@@ -24,56 +23,56 @@ func (s sum) add(entry []byte) sum {
 	return sum{s.count + 1, h.Sum64()}
 }
 
-// amount is what a machine of the simulation holds.
-type amount struct {
+// machineState is the content of a simulated state machine.
+type machineState struct {
 	applied uint64
 	sum     sum
 }
 
-// machine is a machine of the simulation. It compares all that it does with what others
-// have done.
+// state machine is the state machine of the simulation. It checks everything that it applies against the other
+// replicas.
 type machine struct {
 	world *world
 	truth *truth
 	at    string // for messages
 
-	now    amount // agreed on
-	onDisk amount // what a loss of power leaves
-	ahead  []amount
-	reads  []read
-	leads  bool
-	term   uint64 // in which it leads, or did
-	// forgetful does not take anything back: a planted defect.
+	now         machineState // committed
+	onDisk      machineState // what a power loss leaves
+	uncommitted []machineState
+	reads       []read
+	leads       bool
+	term        uint64 // in which it leads, or did
+	// forgetful skips rollbacks: a planted defect.
 	forgetful bool
-	fails     error // of everything from now on
+	fails     error // returned by every later Apply
 
-	shown  amount // that another copy is reading
-	taking amount // that it is given
-	parts  byte
-	ended  error
-	asked  bool // see later
+	serving    machineState // the snapshot that another replica is reading
+	installing machineState // the snapshot being installed
+	parts      byte
+	ended      error
+	asked      bool // see later
 }
 
-// truth is what has been agreed on in one group.
+// truth is what has been committed in one group.
 type truth struct {
 	name  string
-	sums  []amount          // after each entry that anybody has applied
+	sums  []machineState    // after each entry that anybody has applied
 	acked map[uint64]uint64 // the last entry that was acknowledged, by its leader's term
-	// forgiven is set when all servers have lost power that confirm entries which are not synced.
+	// forgiven is set when all servers have lost power while confirming unsynced entries, so losses are allowed.
 	forgiven bool
 }
 
-// rewind forgets what was agreed on behind an index.
+// rewind forgets what was committed behind an index.
 func (t *truth) rewind(index uint64) {
-	t.sums = slices.DeleteFunc(t.sums, func(a amount) bool { return a.applied > index })
+	t.sums = slices.DeleteFunc(t.sums, func(a machineState) bool { return a.applied > index })
 	for term, acked := range t.acked {
 		t.acked[term] = min(acked, index)
 	}
 }
 
-// at returns what a machine amounts to that has applied everything up to an index.
+// at returns the sum after all entries up to an index.
 func (t *truth) at(index uint64) sum {
-	i, ok := slices.BinarySearchFunc(t.sums, index, func(a amount, index uint64) int { return cmp.Compare(a.applied, index) })
+	i, ok := slices.BinarySearchFunc(t.sums, index, func(a machineState, index uint64) int { return cmp.Compare(a.applied, index) })
 	switch {
 	case ok:
 		return t.sums[i].sum
@@ -90,21 +89,21 @@ func (t *truth) top() uint64 {
 	return t.sums[len(t.sums)-1].applied
 }
 
-// stateParts is how many parts a state has.
-const stateParts = 3
+// snapshotParts is how many parts a state has.
+const snapshotParts = 3
 
 func (m *machine) Applied() uint64 { return m.now.applied }
 
-// AcksBeforeSync implements Forgiver.
+// AcksBeforeSync implements UnsyncedAcker.
 func (m *machine) AcksBeforeSync() bool { return true }
 
-// IsRead implements Reader: of one group the copies are.
+// IsRead implements Reader: only the replicas of the first group serve reads.
 func (m *machine) IsRead() bool { return m.truth.name == groupName(0) }
 
-// agree notes what the machine holds, and that it differs from others.
-func (m *machine) agree(now amount) error {
+// commit records the new state, and reports a problem if it differs from that of other replicas.
+func (m *machine) commit(now machineState) error {
 	if m.truth.forgiven && now.applied <= m.truth.top() && now.sum != m.truth.at(now.applied) {
-		m.truth.rewind(m.now.applied) // it has older entries that were never agreed on, and are now
+		m.truth.rewind(m.now.applied) // it has older entries that were never committed, and are now
 	}
 	if now.applied > m.truth.top() {
 		m.truth.sums = append(m.truth.sums, now)
@@ -123,25 +122,25 @@ func (m *machine) Apply(index uint64, entry []byte) error {
 	if m.leads {
 		m.world.problem(fmt.Errorf("%s: entry %d of another one while it leads", m.at, index))
 	}
-	return m.agree(amount{index, m.now.sum.add(entry)})
+	return m.commit(machineState{index, m.now.sum.add(entry)})
 }
 
 func (m *machine) Committed(index uint64) error {
-	if len(m.ahead) == 0 || m.ahead[0].applied != index {
-		return fmt.Errorf("release of %d with %v ahead", index, m.ahead)
+	if len(m.uncommitted) == 0 || m.uncommitted[0].applied != index {
+		return fmt.Errorf("commit of %d with %v uncommitted", index, m.uncommitted)
 	}
-	now := m.ahead[0]
-	m.ahead = m.ahead[1:]
+	now := m.uncommitted[0]
+	m.uncommitted = m.uncommitted[1:]
 	m.truth.acked[m.term] = index // the acknowledgement leaves
 	m.world.stats.acked++
-	return m.agree(now)
+	return m.commit(now)
 }
 
 func (m *machine) Lead(term uint64) {
 	m.leads, m.term = true, term
 	m.world.logf("%s leads with %v", m.at, m.now)
 	m.world.stats.leaders++
-	if m.truth.forgiven { // all have lost power: what this one has is what there is
+	if m.truth.forgiven { // all have lost power: this leader's entries are all that is left
 		m.truth.rewind(m.now.applied)
 		m.truth.forgiven = false
 	}
@@ -152,16 +151,17 @@ func (m *machine) Lead(term uint64) {
 	}
 }
 
-// read is a read on a leader, which is answered when the question is confirmed.
+// read is a read on a leader, which is answered when the request is confirmed.
 type read struct {
-	question uint64
-	has      uint64 // the last entry that the machine had then
-	acked    uint64 // the last entry that had been acknowledged then, by anybody
+	request uint64
+	has     uint64 // the last entry that the state machine had then
+	acked   uint64 // the last entry that had been acknowledged then, by anybody
 }
 
-// ReadIndexConfirmed implements Confirmer: the reads are answered, and must not miss what was acknowledged before them.
-func (m *machine) ReadIndexConfirmed(question uint64) {
-	for ; len(m.reads) > 0 && m.reads[0].question <= question; m.reads = m.reads[1:] {
+// ReadIndexConfirmed implements ReadIndexer: the reads are answered, and must not miss what was acknowledged
+// before them.
+func (m *machine) ReadIndexConfirmed(request uint64) {
+	for ; len(m.reads) > 0 && m.reads[0].request <= request; m.reads = m.reads[1:] {
 		m.world.stats.reads++
 		if r := m.reads[0]; r.has < r.acked {
 			m.world.problem(fmt.Errorf("%s: answers a read as of entry %d, %d was acknowledged before", m.at, r.has, r.acked))
@@ -171,23 +171,22 @@ func (m *machine) ReadIndexConfirmed(question uint64) {
 
 func (m *machine) Follow(string) {
 	m.leads, m.reads = false, nil
-	m.world.stats.takenBack += len(m.ahead)
-	if m.forgetful && len(m.ahead) > 0 {
-		m.now.sum = m.ahead[len(m.ahead)-1].sum
+	m.world.stats.rolledBack += len(m.uncommitted)
+	if m.forgetful && len(m.uncommitted) > 0 {
+		m.now.sum = m.uncommitted[len(m.uncommitted)-1].sum
 	}
-	m.ahead = nil
+	m.uncommitted = nil
 }
 
-// later reports whether the machine does something elsewhere, and has the result when it is
-// asked again.
+// later reports whether to return ErrLater, as if the work ran on another goroutine. The retry succeeds.
 func (m *machine) later() bool {
 	m.asked = m.world.slow && !m.asked && m.world.rng.IntN(3) == 0
 	return m.asked
 }
 
 func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
-	if ask == nil { // as it is now, whenever the answer comes
-		m.shown = amount{index, m.now.sum}
+	if ask == nil { // the snapshot is of this moment, whenever it is returned
+		m.serving = machineState{index, m.now.sum}
 	}
 	if m.later() {
 		return nil, ErrLater
@@ -195,31 +194,31 @@ func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	if len(ask) == 0 {
 		ask = []byte{0}
 	}
-	if m.shown.applied != index {
+	if m.serving.applied != index {
 		return nil, errors.New("no such state")
 	}
-	b := binary.LittleEndian.AppendUint64(slices.Clone(ask), m.shown.sum.count)
-	return binary.LittleEndian.AppendUint64(b, m.shown.sum.hash), nil
+	b := binary.LittleEndian.AppendUint64(slices.Clone(ask), m.serving.sum.count)
+	return binary.LittleEndian.AppendUint64(b, m.serving.sum.hash), nil
 }
 
 func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	if m.later() {
 		return nil, ErrLater
 	}
-	taking := amount{index, sum{binary.LittleEndian.Uint64(part[1:]), binary.LittleEndian.Uint64(part[9:])}}
+	taking := machineState{index, sum{binary.LittleEndian.Uint64(part[1:]), binary.LittleEndian.Uint64(part[9:])}}
 	if first {
-		m.now, m.onDisk, m.parts, m.taking = amount{}, amount{}, 0, taking
+		m.now, m.onDisk, m.parts, m.installing = machineState{}, machineState{}, 0, taking
 	}
-	if part[0] != m.parts || taking != m.taking {
-		m.world.problem(fmt.Errorf("%s: part %d of %v, want %d of %v", m.at, part[0], taking, m.parts, m.taking))
+	if part[0] != m.parts || taking != m.installing {
+		m.world.problem(fmt.Errorf("%s: part %d of %v, want %d of %v", m.at, part[0], taking, m.parts, m.installing))
 	}
-	if m.parts++; m.parts < stateParts {
+	if m.parts++; m.parts < snapshotParts {
 		return []byte{m.parts}, nil
 	}
 	m.world.stats.installed++
 	m.world.logf("%s was given %v", m.at, taking)
-	m.onDisk = m.taking
-	return nil, m.agree(m.taking)
+	m.onDisk = m.installing
+	return nil, m.commit(m.installing)
 }
 
 func (m *machine) End(err error) {

@@ -16,7 +16,7 @@ type crowd struct {
 	truths map[string]*truth
 }
 
-// newCrowd has N1 found and lead so many groups, and returns when they are complete and at rest.
+// newCrowd bootstraps groups on N1, and returns when they are complete and quiesced.
 func newCrowd(t *testing.T, groups int) *crowd {
 	t.Helper()
 	c := &crowd{world: newCluster(t), t: t, truths: map[string]*truth{}}
@@ -38,9 +38,9 @@ func newCrowd(t *testing.T, groups int) *crowd {
 			t.Fatal(err)
 		}
 		g.Want([]string{"N1", "N2", "N3"})
-		c.pass(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // two catch up at a time
+		c.tickUntil(t, "complete", func() bool { return i%2 == 0 || g.members.countVoters() == 3 }) // two catch up at a time
 	}
-	c.pass(t, "at rest", func() bool {
+	c.tickUntil(t, "quiesced", func() bool {
 		return c.settled() && !slices.ContainsFunc(c.servers, func(s *server) bool { return len(s.host.awake) > 0 })
 	})
 	return c
@@ -68,7 +68,7 @@ func (c *crowd) proposeAll() {
 		m := g.machine.(*machine)
 		err := g.Propose(func(index uint64) []byte {
 			entry := fmt.Append(nil, "entry ", index)
-			m.ahead = append(m.ahead, amount{index, m.now.sum.add(entry)})
+			m.uncommitted = append(m.uncommitted, machineState{index, m.now.sum.add(entry)})
 			return entry
 		})
 		if err != nil {
@@ -77,8 +77,8 @@ func (c *crowd) proposeAll() {
 	}
 }
 
-// A server that leads five hundred groups is killed. They all have another leader within a second, as a single one
-// has, and take entries. [JC-43]
+// A server that leads five hundred groups is killed. They all have another leader within a second, as a single
+// one has, and take entries. [JC-43]
 func TestFailoverOfManyGroups(t *testing.T) {
 	for _, groups := range []int{1, 500} {
 		c := newCrowd(t, groups)
@@ -123,7 +123,8 @@ func countParts(t *testing.T, frames [][]byte, kind partKind) (n int) {
 	return n
 }
 
-// deliverOnce has each server take the frames that are on their way to it now, and write what follows from them.
+// deliverOnce has each server take the frames that are on their way to it now, and write what follows from
+// them.
 func (w *world) deliverOnce(t *testing.T) {
 	t.Helper()
 	links := w.links
@@ -145,21 +146,21 @@ func (w *world) deliverOnce(t *testing.T) {
 	}
 }
 
-// A server returns over a slow link, and lacks what the logs of twenty groups have forgotten. It has at most two
-// parts of states under way at a time, and no entry waits for it meanwhile.
+// A server returns over a slow link, and lacks entries that twenty groups have compacted. At most two snapshot
+// parts are in flight at a time, and no entry waits for it meanwhile.
 func TestReturningServerTakesLittleAtATime(t *testing.T) {
 	c := newCrowd(t, 20)
 	const back = 2
 	c.cut[0][back], c.cut[1][back], c.cut[back][0], c.cut[back][1] = true, true, true, true
 	ticks := 0
-	c.pass(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
+	c.tickUntil(t, "five seconds later", func() bool { ticks++; return ticks > 50 })
 	for range 3 {
 		c.proposeAll()
 		c.exchange(t)
 	}
 	for _, name := range c.names {
 		if g := c.findLeader(name); g.Synced(g.applied) != nil || g.log.Base().Index != g.applied {
-			t.Fatalf("the log of %s is not cut", name)
+			t.Fatalf("the log of %s is not compacted", name)
 		}
 	}
 	c.cut = [simServers][simServers]bool{}
@@ -193,6 +194,6 @@ func TestReturningServerTakesLittleAtATime(t *testing.T) {
 		most = max(most, countParts(t, slices.Concat(slow[:]...), partSnapshot))
 	}
 	if most == 0 || most > 2 {
-		t.Errorf("%d parts of states were under way at a time, want 1 or 2", most)
+		t.Errorf("%d snapshot parts were in flight at a time, want 1 or 2", most)
 	}
 }

@@ -15,7 +15,7 @@ const (
 	maxMembers     = 32
 )
 
-// Member is one copy of a group.
+// Member is one replica of a group.
 type Member struct {
 	// ID is never used again in this group: a server that has lost its disk comes back as
 	// another member.
@@ -25,21 +25,21 @@ type Member struct {
 	Role   Role
 }
 
-// Role says in which majorities a member counts. During a change of members it may have two roles.
+// Role says in which majorities a member counts. During a membership change it may have two roles.
 type Role uint8
 
 // The roles.
 const (
-	Voter    Role = 1 << iota // in the majority that counts
-	Outgoing                  // in the majority before the change, which counts as well
-	Learner                   // follows, and counts for nothing
+	Voter    Role = 1 << iota // in the current configuration
+	Outgoing                  // in the outgoing half of a joint configuration
+	Learner                   // receives entries, and has no vote
 	Demoted                   // becomes a learner when the change is over
 	allRoles = Voter | Outgoing | Learner | Demoted
 )
 
 // members is the membership of a group as of one entry.
 type members struct {
-	highestID uint64 // the highest number that a member ever had
+	highestID uint64 // the highest ID that a member ever had
 	// rescued is the ID of the member that was rescued last, 0 for none. Members with lower IDs are
 	// left out.
 	rescued uint64
@@ -96,7 +96,7 @@ func readMembers(v *store.Varints) (m members, err error) {
 	return m, nil
 }
 
-// find returns the member with a number, nil if there is none.
+// find returns the member with an ID, nil if there is none.
 func (m *members) find(id uint64) *Member {
 	for i := range m.list {
 		if m.list[i].ID == id {
@@ -126,12 +126,12 @@ func (m *members) countVoters() (n int) {
 	return n
 }
 
-// isJoint reports whether a change is half done.
+// isJoint reports whether the members are a joint configuration: a change is in progress.
 func (m *members) isJoint() bool {
 	return slices.ContainsFunc(m.list, func(x Member) bool { return x.Role&(Outgoing|Demoted) != 0 })
 }
 
-// confState returns the members in the library's form.
+// confState returns the members in etcd/raft's form.
 func (m *members) confState() *pb.ConfState {
 	c := &pb.ConfState{}
 	for _, x := range m.list {

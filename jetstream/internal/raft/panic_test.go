@@ -7,11 +7,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A copy is sent an entry that is well formed and makes the library panic: it removes all members. That ends this
-// copy, with an error. The server's other group goes on, and so do the other copies.
-func TestPanicOfTheLibraryEndsOneGroup(t *testing.T) {
+// A replica is sent an entry that is well formed and makes etcd/raft panic: it removes all members. That ends
+// this replica, with an error. The server's other group continues, and so do the other replicas.
+func TestRaftPanicEndsOneGroup(t *testing.T) {
 	w := newCluster(t)
-	w.pass(t, "at rest", w.settled)
+	w.tickUntil(t, "quiesced", w.settled)
 	leader, victim := w.leader(0), w.servers[2]
 	from, to := leader.host.Group(groupName(0)), victim.host.Group(groupName(0))
 	change := &pb.ConfChangeV2{}
@@ -32,12 +32,12 @@ func TestPanicOfTheLibraryEndsOneGroup(t *testing.T) {
 	w.exchange(t)
 	w.cut[2][0] = false
 	if victim.machines[0].ended == nil || victim.host.Err() != nil {
-		t.Fatalf("the copy has ended with %v, its server with %v", victim.machines[0].ended, victim.host.Err())
+		t.Fatalf("the replica has ended with %v, its server with %v", victim.machines[0].ended, victim.host.Err())
 	}
 	for i := range simGroups {
 		if err := w.propose(w.leader(i), i); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.pass(t, "going on", func() bool { return w.stats.acked == simGroups && victim.machines[1].now.sum.count == 1 })
+	w.tickUntil(t, "going on", func() bool { return w.stats.acked == simGroups && victim.machines[1].now.sum.count == 1 })
 }

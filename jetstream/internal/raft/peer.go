@@ -10,10 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A member that has lost entries which it once confirmed must not vote any more: the others
-// count on what it confirmed. A disk can lose entries without any sign of damage, when
-// somebody restores an old copy of it or of the whole machine. So each server remembers how far
-// the journals of the others were.
+// A member that has lost entries which it once confirmed must not vote any more: the others rely on what it
+// confirmed. A disk can lose entries without any sign of damage, when somebody restores a backup of it or of
+// the whole computer. So each server remembers how far the journals of the others had advanced.
 //
 // Each journal has an identity (the disk) and a list of its server's runs, with the place where
 // each run began. Each frame names the disk and the run of its sender, and the place that its
@@ -23,11 +22,11 @@ import (
 // with ErrSetBack. Each frame also names the run of its receiver, because a frame for an earlier
 // run may rely on entries that the receiver has lost since.
 //
-// The marks of others are written down each second. So a disk that was set back goes unnoticed
-// only if the other servers, too, were killed within a second.
+// The marks of other servers are persisted each second. So a disk that was set back goes unnoticed only if the
+// other servers, too, were killed within a second.
 
 // ErrSetBack means that the journal has gone back in time and must not be used any more. Call
-// journal.SetAside and open a new journal, with which the server joins its groups as a new member.
+// journal.Quarantine and open a new journal, with which the server joins its groups as a new member.
 var ErrSetBack = errors.New("journal has less than other servers have heard of it")
 
 const (
@@ -78,7 +77,7 @@ func (h *Host) readIdentity(b []byte) error {
 // hasMark reports whether the journal still has everything up to a mark that another server knows.
 func (h *Host) hasMark(m mark) bool {
 	if m.disk != h.self.disk {
-		return true // of another disk, which is gone
+		return true // the mark is of an earlier disk
 	}
 	i := slices.IndexFunc(h.runs, func(r run) bool { return r.id == m.run })
 	if i < 0 {
@@ -96,7 +95,7 @@ func (h *Host) hasMark(m mark) bool {
 func (h *Host) acceptRun(p *peer, now mark) bool {
 	i := slices.IndexFunc(h.heard, func(m mark) bool { return m.disk == now.disk })
 	switch {
-	case i < 0: // a new one
+	case i < 0: // an unknown disk
 		if len(h.heard) == maxHeard {
 			h.heard = h.heard[1:]
 		}
@@ -120,7 +119,7 @@ func (h *Host) confirmRun(p *peer, now, known mark) {
 	}
 	h.heard[i] = now
 	h.heardChanged = true
-	h.handleServerLost(p) // it leads nothing any more
+	h.handleServerLost(p) // it has restarted, so it leads nothing
 	h.handleServerBack(p)
 }
 
@@ -169,13 +168,13 @@ func (h *Host) addPeers(m *members) {
 	}
 }
 
-// send puts a part into the frame for a server, which leaves with the next Work.
+// send adds a part to the frame for a server, which is sent by the next Work.
 func (h *Host) send(p *peer, x *part) {
 	p.urgent = true
 	h.sendLater(p, x)
 }
 
-// sendLater puts a part into the frame that leaves next, at the latest after a tick.
+// sendLater adds a part to the next frame for a server, which is sent within a tick.
 func (h *Host) sendLater(p *peer, x *part) {
 	if len(p.out) == 0 {
 		h.beginFrame(p)
@@ -186,7 +185,7 @@ func (h *Host) sendLater(p *peer, x *part) {
 	}
 }
 
-// beginFrame begins a frame. Place and disk are set when it leaves.
+// beginFrame starts a frame. sendFrame fills in the place and the receiver.
 func (h *Host) beginFrame(p *peer) {
 	p.out = append(appendMark(append(p.out, frameVersion), h.self), make([]byte, 8)...)
 }

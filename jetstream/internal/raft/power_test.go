@@ -5,11 +5,11 @@ import (
 	"testing/cryptotest"
 )
 
-// An entry has reached all copies, and only the leader's disk has it. It is acknowledged when a second disk has it
-// too. Then all servers lose power, and it is there without the leader. [JC-80]
+// An entry has reached all replicas, and only the leader's disk has it. It is acknowledged when a second disk
+// has it too. Then all servers lose power, and it is there without the leader. [JC-80]
 func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 	w := newCluster(t)
-	w.pass(t, "at rest", w.settled)
+	w.tickUntil(t, "quiesced", w.settled)
 	leader := w.leader(0)
 	if err := w.propose(leader, 0); err != nil {
 		t.Fatal(err)
@@ -41,21 +41,21 @@ func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.pass(t, "led again", func() bool { return w.leader(0) != nil })
+	w.tickUntil(t, "led again", func() bool { return w.leader(0) != nil })
 	if n := w.leader(0).machines[0].now.sum.count; n != 1 {
 		t.Errorf("the next leader has %d entries", n)
 	}
 }
 
-// With a sync_interval, N1 and N3 agree on an entry. N3 loses power and forgets it, and N1 is cut off. N2 and N3 are a
-// majority that lacks the entry: they elect nobody, and get it when N1 is heard again. [JC-80]
+// With a sync_interval, N1 and N3 commit an entry. N3 loses power and forgets it, and N1 is cut off. N2 and
+// N3 are a majority that lacks the entry: they elect nobody, and get it when N1 is heard again. [JC-80]
 func TestForgetfulMajorityElectsNobody(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	w, err := newWorld(1, noDefect, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.pass(t, "at rest", w.settled)
+	w.tickUntil(t, "quiesced", w.settled)
 	leader, forgetful := w.leader(0), w.servers[2]
 	before := forgetful.disk.Clone()
 	w.cut[0][1] = true
@@ -74,9 +74,9 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	ticks := 0
-	w.pass(t, "twenty seconds later", func() bool { ticks++; return ticks > 200 }) // fails if one leads without the entry
+	w.tickUntil(t, "twenty seconds later", func() bool { ticks++; return ticks > 200 }) // fails if one leads without the entry
 	w.cut = [simServers][simServers]bool{}
-	w.pass(t, "at rest again", w.settled)
+	w.tickUntil(t, "quiesced again", w.settled)
 	if n := forgetful.machines[0].now.sum.count; n != 1 {
 		t.Errorf("N3 has %d entries in the end", n)
 	}

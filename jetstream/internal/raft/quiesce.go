@@ -8,10 +8,9 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// An idle group rests: it has no clock and sends nothing. Its leader decides that when all copies
-// have everything, and notifies them. The group wakes with the next message, or when one of its
-// servers is lost. A member that missed the notice then misses the heartbeats, asks for votes, and
-// so wakes the others.
+// An idle group quiesces: it stops ticking and sends nothing. Its leader decides that when all replicas have
+// all entries, and notifies them. The group wakes with the next message, or when one of its servers is lost. A
+// member that missed the notice then misses the heartbeats, campaigns, and so wakes the others.
 
 // tick advances the clock of a group that is awake by a tenth of a second.
 func (g *Group) tick() {
@@ -43,7 +42,7 @@ func (g *Group) tick() {
 func (g *Group) tickLeader() {
 	g.endTransfer()
 	g.changeNextMember()
-	g.processReady() // its heartbeat leaves first
+	g.processReady() // so that the heartbeat is sent before partQuiesce
 	if g.leads {
 		g.leaveJointMembers()
 	}
@@ -61,8 +60,8 @@ func (g *Group) tickLeader() {
 	}
 }
 
-// endTransfer resumes leading when no other server takes over in time. It notifies the machine,
-// which could not propose anything meanwhile.
+// endTransfer resumes leading when a leadership transfer times out. It notifies the state machine, which could
+// not propose anything meanwhile.
 func (g *Group) endTransfer() {
 	if g.transferTicks == 0 {
 		return
@@ -71,7 +70,7 @@ func (g *Group) endTransfer() {
 		return
 	}
 	g.successor = 0
-	if g.node.BasicStatus().LeadTransferee != etcdraft.None { // the library has not given up yet
+	if g.node.BasicStatus().LeadTransferee != etcdraft.None { // etcd/raft has not given up yet
 		g.transferTicks = 1
 	} else if r, ok := g.machine.(Transferrer); ok {
 		r.CancelTransfer()
@@ -80,7 +79,7 @@ func (g *Group) endTransfer() {
 
 // mayQuiesce reports whether all members that can be reached have everything.
 func (g *Group) mayQuiesce() bool {
-	if !g.leads || g.idle < quiesceTicks || len(g.uncommitted) > 0 || g.answered < g.asked || g.applied != g.last || g.members.isJoint() || g.transferTicks != 0 {
+	if !g.leads || g.idle < quiesceTicks || len(g.uncommitted) > 0 || g.readConfirmed < g.readRequested || g.applied != g.last || g.members.isJoint() || g.transferTicks != 0 {
 		return false
 	}
 	equal, voters, living := true, 0, 0
@@ -91,7 +90,7 @@ func (g *Group) mayQuiesce() bool {
 		if !g.host.reaches(g.members.find(id)) {
 			return
 		}
-		equal = equal && pr.Match == g.last && kind == etcdraft.ProgressTypePeer // a learner is to become one
+		equal = equal && pr.Match == g.last && kind == etcdraft.ProgressTypePeer // a learner is yet to be promoted
 		if kind == etcdraft.ProgressTypePeer {
 			living++
 		}
@@ -123,8 +122,7 @@ func (g *Group) quiesce() {
 	g.host.awake = slices.DeleteFunc(g.host.awake, func(x *Group) bool { return x == g })
 }
 
-// quiesceWithLeader stops the clock when the leader says that the group rests, if this copy has
-// everything that the leader has.
+// quiesceWithLeader follows the leader's notice to quiesce, if this replica has all of the leader's entries.
 func (g *Group) quiesceWithLeader(x *part) {
 	st := g.node.BasicStatus()
 	if st.Lead == x.from && st.GetTerm() == x.at.Term && st.GetCommit() == x.at.Index && g.applied == x.at.Index && g.log.Last() == x.at &&
@@ -142,8 +140,8 @@ func (g *Group) wake() {
 	}
 }
 
-// wakeOthers sends a last heartbeat when this member ends while it leads. It starts the clocks of the
-// others, which in a group at rest would never notice that their leader is gone.
+// wakeOthers sends a last heartbeat when this member ends while it leads. It starts the clocks of the others,
+// which in a quiesced group would never notice that their leader is gone.
 func (g *Group) wakeOthers() {
 	term := g.term
 	for i := range g.members.list {
@@ -175,8 +173,8 @@ func (g *Group) handleServerLost(server string) {
 	g.scheduleWork()
 }
 
-// campaignSoon asks for votes soon after the leader was lost. The members that are left take
-// turns, so that they do not ask at the same time.
+// campaignSoon campaigns without waiting for the election timeout after the leader was lost. The remaining
+// members take turns, to avoid split votes.
 func (g *Group) campaignSoon() {
 	if g.campaignTicks == 0 || g.err != nil {
 		return
@@ -212,14 +210,14 @@ func (g *Group) receivePart(p *peer, x *part) {
 			g.rejectFormerMember(p, x.from)
 			return
 		}
-		g.newcomer = Member{ID: x.from, Server: p.name, Disk: p.disk} // this copy has not heard of it yet
+		g.newcomer = Member{ID: x.from, Server: p.name, Disk: p.disk} // this replica has not heard of it yet
 	} else if g.leads && m.Role&Learner != 0 {
 		g.noteLearner(m.ID)
 	}
 	switch x.kind {
 	case partMessage:
 		if g.quiesced && x.message.GetType() == pb.MsgHeartbeatResp {
-			return // to a heartbeat from before
+			return // it responds to a heartbeat from before the group quiesced
 		}
 		g.wake()
 		g.receiveMessage(p, x.message)
@@ -243,7 +241,7 @@ func (g *Group) receivePart(p *peer, x *part) {
 	}
 }
 
-// receiveMessage passes a message to the library, unless the library would panic because of it.
+// receiveMessage passes a message to etcd/raft, unless etcd/raft would panic because of it.
 func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	if g.recovery != nil && !g.isTrusted(m) {
 		return

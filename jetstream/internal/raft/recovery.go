@@ -12,38 +12,37 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// If the operator allows it (sync_interval), members confirm entries that are written but not yet
-// synced, and lose the last of them when the power fails. Such a member must not vote as if nothing
-// had happened: two of three members that have lost an entry could elect one of themselves, and the
-// third would have to discard the entry. So after a power loss a member is in doubt until it has
-// recovered what it may have lost:
+// If the operator allows it (sync_interval), members confirm entries that are written but not yet synced, and
+// lose the last of them when the power fails. Such a member must not vote as if nothing had happened: two of
+// three members that have lost an entry could elect one of themselves, and the third would have to discard the
+// entry. So after a power loss a member is recovering until it has regained what it may have lost:
 //
 //   - It asks all others where their logs end (partRecovering), and ignores its leader, which still
 //     relies on the earlier confirmations. The leader resets its progress for the member, says so
-//     (partLogEnd), and continues from where the logs agree. The doubt ends when the member has all
+//     (partLogEnd), and continues from where the logs agree. Recovery ends when the member has all
 //     that the leader had at that moment.
-//   - If there is no leader, too many members are in doubt. They wait until they have heard from
+//   - If there is no leader, too many members are recovering. They wait until they have heard from
 //     all others, and vote only for a member with the longest log. Acknowledged entries that no
 //     member has are lost, which the operator has accepted for the case that many servers lose
 //     power at once. After a minute, hearing from more than half of the members is enough.
-//   - A copy that has a different entry at the same index, because the others went on without it
-//     after such a loss, gets its leader's state instead.
+//   - A replica that has a different entry at the same index, because the others continued without it
+//     after such a loss, gets a snapshot from its leader instead.
 
 const (
 	bootLog = "$boot" // the boot number under which entries may not be synced
 
-	recoveryTicks        = 2   // between two questions
-	logEndTicks          = 30  // how long an answer stays valid
+	recoveryTicks        = 2   // between two partRecovering requests
+	logEndTicks          = 30  // how long a response stays valid
 	recoveryTimeoutTicks = 600 // until more than half of the members are enough
 )
 
-// recovery is the state of a member in doubt.
+// recovery is the state of a member that may have lost entries in a power failure.
 type recovery struct {
 	before  uint64 // the last term in which it may have confirmed entries that it has lost
 	ticks   int
 	logEnds map[uint64]logEnd // by member
 
-	leader  uint64 // the leader that has reset its progress for this copy, 0 for none
+	leader  uint64 // the leader that has reset its progress for this replica, 0 for none
 	term    uint64 // in which it leads
 	enough  uint64 // the index up to which the logs have to agree
 	waiting bool   // for the reset of the log to be written
@@ -56,8 +55,8 @@ type logEnd struct {
 	at   int // tick
 }
 
-// beginRecovery marks all groups in the journal as in doubt if the power has failed, and records
-// whether the next start has to check for that.
+// beginRecovery marks all groups in the journal as recovering if the power has failed, and records whether the
+// next start has to check for that.
 func (h *Host) beginRecovery() (err error) {
 	if h.bootLog, err = h.opt.Journal.Create(bootLog); err != nil {
 		return err
@@ -68,7 +67,7 @@ func (h *Host) beginRecovery() (err error) {
 		now = boot
 	}
 	if len(before) > 0 && (h.opt.Boot == 0 || !bytes.Equal(before, boot)) {
-		h.forgetful = true
+		h.lostPower = true
 		for _, name := range h.Saved() {
 			l := h.opt.Journal.Log(name)
 			s, err := parseSaved(l.State())
@@ -88,8 +87,8 @@ func (h *Host) beginRecovery() (err error) {
 	return h.bootLog.Compact(0, now)
 }
 
-// MayHaveForgotten reports whether the groups were in doubt when the host was opened.
-func (h *Host) MayHaveForgotten() bool { return h.forgetful }
+// MayHaveForgotten reports whether the groups were recovering when the host was opened.
+func (h *Host) MayHaveForgotten() bool { return h.lostPower }
 
 // End records that this run of the server has ended cleanly, with everything on disk. No method may
 // be called afterwards.
@@ -115,15 +114,15 @@ func (g *Group) isUnsynced(entries []*pb.Entry) bool {
 	}
 	for _, e := range entries {
 		if e.GetType() != pb.EntryNormal {
-			return false // a change of members must never be lost
+			return false // a membership change must never be lost
 		}
 	}
 	return true
 }
 
-// lastMark returns the last entry that this member has. The machine may have been ahead of the log
-// when the power failed, and then the term is unknown. The term of the log's last entry is used,
-// which is never too high: so no member has to discard more for this machine than the machine has.
+// lastMark returns the last entry that this member has. The state machine may have been ahead of the log when
+// the power failed, and then the term is unknown. The term of the log's last entry is used, which is never too
+// high, so that this member cannot outrank one whose log is more recent.
 func (g *Group) lastMark() journal.Mark {
 	last := g.log.Last()
 	switch {
@@ -142,7 +141,7 @@ func isBehind(a, b journal.Mark) bool {
 	return a.Term < b.Term || a.Term == b.Term && a.Index < b.Index
 }
 
-// tickRecovery is the tick of a member in doubt.
+// tickRecovery is the tick of a recovering member.
 func (g *Group) tickRecovery() {
 	d := g.recovery
 	d.ticks++
@@ -169,7 +168,7 @@ func (g *Group) tickRecovery() {
 	}
 	if g.installed > g.log.Last().Index {
 		g.processReady()
-		if g.catchUp.done { // by a state that came with its members
+		if g.catchUp.done { // the installed snapshot came with its members
 			g.members = g.catchUp.members
 		}
 		g.saved.unusable = false
@@ -179,9 +178,9 @@ func (g *Group) tickRecovery() {
 	}
 }
 
-// hasLeadersLog reports whether a member in doubt has written all that its leader had. Usually the doubt
-// ends when the member confirms that. But it may have done so while it knew of no leader, and an
-// idle leader sends nothing more to confirm.
+// hasLeadersLog reports whether a recovering member has written all that its leader had. Usually recovery ends
+// when the member confirms that. But it may have done so while it knew of no leader, and an idle leader sends
+// nothing more to confirm.
 func (g *Group) hasLeadersLog() bool {
 	d, last := g.recovery, g.log.Last()
 	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.enough, g.installed) && g.writes == nil && !g.catchUp.needed
@@ -194,19 +193,19 @@ func (g *Group) askForLogEnd(id uint64) {
 		return
 	}
 	st := g.node.BasicStatus()
-	agreed := journal.Mark{Index: max(g.installed, st.GetCommit())}
-	if last := g.log.Last(); agreed.Index <= last.Index {
-		agreed.Term, _ = g.log.Term(agreed.Index)
+	committed := journal.Mark{Index: max(g.installed, st.GetCommit())}
+	if last := g.log.Last(); committed.Index <= last.Index {
+		committed.Term, _ = g.log.Term(committed.Index)
 	} else if last.Term == g.recovery.before {
-		agreed.Term = last.Term // there was no other after it
+		committed.Term = last.Term // there was no later term
 	}
 	g.host.send(p, &part{
-		kind: partRecovering, group: g.name, to: id, from: g.id, at: g.lastMark(), committed: agreed, number: g.recovery.before, known: g.recovery.leader == id,
+		kind: partRecovering, group: g.name, to: id, from: g.id, at: g.lastMark(), committed: committed, number: g.recovery.before, known: g.recovery.leader == id,
 	})
 }
 
-// mayLead reports whether this member may ask for votes. A member in doubt may only if it has heard
-// of no leader and of no longer log.
+// mayLead reports whether this member may campaign. A recovering member may only if it has heard of no leader
+// and of no longer log.
 func (g *Group) mayLead() bool {
 	if g.catchUp.needed || g.recovery == nil {
 		return !g.catchUp.needed
@@ -245,7 +244,7 @@ func (g *Group) findLongest() (best journal.Mark, ok bool) {
 	return best, true
 }
 
-// isTrusted reports whether a member in doubt accepts a message.
+// isTrusted reports whether a recovering member accepts a message.
 func (g *Group) isTrusted(m *pb.Message) bool {
 	d := g.recovery
 	if d.waiting {
@@ -272,7 +271,7 @@ func (g *Group) isTrusted(m *pb.Message) bool {
 	}
 }
 
-// serveRecovery sends a member in doubt the end of this member's log, and whether this member leads.
+// serveRecovery sends a recovering member the end of this member's log, and whether this member leads.
 func (g *Group) serveRecovery(p *peer, x *part) {
 	w := &part{kind: partLogEnd, group: g.name, to: x.from, from: g.id, at: g.lastMark()}
 	st := g.node.BasicStatus()
@@ -291,16 +290,16 @@ func (g *Group) serveRecovery(p *peer, x *part) {
 	g.host.send(p, w)
 }
 
-// hasEntry reports whether the log has an entry, or had it before it was cut. An entry of unknown
-// term does not match: it may be a different one.
+// hasEntry reports whether the log has an entry, or had it before it was compacted. An entry of unknown term
+// does not match: it may be a different one.
 func (g *Group) hasEntry(m journal.Mark) bool {
 	term, ok := g.log.Term(m.Index)
 	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
 }
 
-// forgetProgress makes the leader's library probe a member's log again. The library does that only
-// for new members, so the member is removed and added back, on this server only. Meanwhile an
-// unused ID holds its place, so that the majority does not shrink.
+// forgetProgress makes etcd/raft on the leader probe a member's log again. It does that only for new
+// members, so the member is removed and added back, on this server only. Meanwhile an unused ID holds its
+// place, so that the majority does not shrink.
 func (g *Group) forgetProgress(id uint64) {
 	m := g.members.find(id)
 	if m == nil {
@@ -335,13 +334,13 @@ func (g *Group) receiveLogEnd(x *part) {
 		if d.leader == x.from {
 			d.leader, d.term = 0, 0
 		}
-		if x.number > 0 { // the library tells an old leader that there is a later term
+		if x.number > 0 { // etcd/raft tells an old leader that there is a later term
 			g.step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &x.from, To: &g.id, Term: &x.number})
 		}
 	case x.number == d.term:
 	case !x.known:
 		g.saved.unusable = true
-		g.restartLog(journal.Mark{}, 0) // no leader's log goes back that far, so it sends its state
+		g.restartLog(journal.Mark{}, 0) // no leader's log goes back that far, so it sends a snapshot
 	default:
 		d.leader, d.term, d.enough = x.from, x.number, x.at.Index
 	}

@@ -1,7 +1,7 @@
 package raft
 
-// A member is its disk: that holds its log and its vote, and the marks of peer.go ensure that one run
-// of it is believed at a time. The server's name is only its address. So a server that restarts under
+// A member is identified by its disk, which holds its log and its vote; the marks of peer.go ensure that only
+// one run of it is accepted at a time. The server's name is only its address. So a server thquiescedarts under
 // another name stays the same member, and each host corrects the name on its own, without an entry.
 
 // DiskOf returns the identity of the disk that a server has now, and whether it can be reached.

@@ -11,20 +11,20 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 )
 
-// A group that has lost more than half of its members for good cannot elect a leader. Rescue lets a
-// surviving member go on alone, with everything in its log, agreed on or not. It appends an entry
-// after which the group has one member, whose ID is higher than all earlier ones.
+// A group that has permanently lost more than half of its members cannot elect a leader. Rescue lets a
+// surviving member continue alone, with everything in its log, committed or not. It appends an entry after
+// which the group has one member, whose ID is higher than all earlier ones.
 //
-// Members with a lower ID are left out: their machines may have different data at the same index.
-// Such a member learns that as soon as it contacts a current member, and so before it can be
-// elected, because it needs that member's vote. Its group ends with ErrLeftOut and stays in the
-// journal, so that it cannot be added again until its machine is out of the way (AbandonMember).
+// Members with a lower ID are left out: their state machines may have different data at the same index. Such a
+// member learns that as soon as it contacts a current member, and so before it can be elected, because it
+// needs that member's vote. Its group ends with ErrLeftOut and stays in the journal, so that it cannot be
+// added again until its state machine is out of the way (AbandonMember).
 //
-// Two members that cannot hear each other may both be rescued. When they meet, the one with the
-// higher number stays.
+// Two members that cannot hear each other may both be rescued. When they meet, the one with the higher ID
+// stays.
 
-// ErrLeftOut is why a group ends on a server when another one has gone on without it. It is an
-// ErrRemoved, but what the machine has must not be used in the group again.
+// ErrLeftOut is the error with which a group ends on a server after another member was rescued. It wraps
+// ErrRemoved, but the state machine's data must not be used in the group again.
 var ErrLeftOut = fmt.Errorf("%w, which has gone on without its copy", ErrRemoved)
 
 var errRescuing = errors.New("the group is about to go on alone")
@@ -32,8 +32,8 @@ var errRescuing = errors.New("the group is about to go on alone")
 // rescueSpread is the range from which the ID of a rescued member is drawn.
 const rescueSpread = 1 << 20
 
-// Rescue lets this server's member of a group go on alone. It is refused while the group has a
-// leader or could elect one. The member leads soon after the next batch is written.
+// Rescue lets this server's member of a group continue alone. It is refused while the group has a leader or
+// could elect one. The member leads soon after the next batch is written.
 func (h *Host) Rescue(name string) error {
 	g := h.Group(name)
 	if g == nil || h.err != nil {
@@ -43,7 +43,7 @@ func (h *Host) Rescue(name string) error {
 	if err := g.checkRescue(); err != nil {
 		return err
 	}
-	id := g.members.highestID + maxMembers + random()%rescueSpread // there may be new members in the log, not agreed on
+	id := g.members.highestID + maxMembers + random()%rescueSpread // the log may add members in uncommitted entries
 	if !validMember(id + rescueSpread) {
 		return fmt.Errorf("group %s has no numbers left for members", name)
 	}
@@ -59,7 +59,7 @@ func (h *Host) Rescue(name string) error {
 	if err := g.log.Append([]journal.Entry{e}); err != nil {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
-	g.err, g.saved = errRescuing, s // nothing happens to it until that is written
+	g.err, g.saved = errRescuing, s // the error suspends the group until the entry is written
 	h.staged.restarted = append(h.staged.restarted, g)
 	return nil
 }
@@ -75,12 +75,12 @@ func (g *Group) LostPartner() string {
 	return voters[1-own].Server
 }
 
-// mayHaveMoreVoters reports whether the log adds a voter in an entry that is not applied. Others may know
-// that it is committed, and have gone on without this member.
+// mayHaveMoreVoters reports whether the log adds a voter in an entry that is not applied. Others may know that
+// it is committed, and have continued without this member.
 func (g *Group) mayHaveMoreVoters() bool {
 	addsVoter := func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode }
 	for next, last := g.applied+1, g.log.Last().Index; next <= last; {
-		entries, err := g.log.Entries(next, last, MaxEntryBytes)
+		entries, err := g.log.Entries(next, last, maxEntryBytes)
 		if err != nil {
 			return true
 		}
@@ -95,7 +95,7 @@ func (g *Group) mayHaveMoreVoters() bool {
 	return false
 }
 
-// WasRescued reports whether the group has ever gone on without a majority.
+// WasRescued reports whether the group has ever been rescued.
 func (g *Group) WasRescued() bool { return g.members.rescued > 0 }
 
 // checkRescue returns why the group must not be rescued by this member, nil if it may.
@@ -141,7 +141,7 @@ func (g *Group) lacksMajority() bool {
 	return false
 }
 
-// isLost reports whether a member has not been there for a while, or its server has another disk.
+// isLost reports whether a member has been silent for lostTicks, or its server has another disk.
 func (h *Host) isLost(m *Member) bool {
 	if m.Server == h.opt.Server {
 		return m.Disk != h.self.disk
@@ -150,7 +150,7 @@ func (h *Host) isLost(m *Member) bool {
 	return p.disk != 0 && p.disk != m.Disk || p.silent >= lostTicks
 }
 
-// restartAsRescued opens the group again after its log has begun anew.
+// restartAsRescued reopens the group after a rescue or a reset of its log has been written.
 func (g *Group) restartAsRescued() {
 	h := g.host
 	h.groups = slices.DeleteFunc(h.groups, func(x *Group) bool { return x == g })
@@ -161,8 +161,8 @@ func (g *Group) restartAsRescued() {
 	}
 }
 
-// applyRescue reduces the library's configuration to one member. Every copy does so when it applies
-// the rescue entry.
+// applyRescue reduces etcd/raft's configuration to one member. Every replica does so when it applies the
+// rescue entry.
 func (g *Group) applyRescue(alone uint64) (now *pb.ConfState) {
 	steps := []*pb.ConfChangeV2{{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: &alone}}}}
 	if g.members.isJoint() {
@@ -191,8 +191,8 @@ func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	g.host.send(p, &part{kind: kind, group: g.name, to: from, from: g.id})
 }
 
-// AskIfRemoved asks servers whether this member still belongs to the group. Their members are not known
-// here, so the question is addressed to this one. They respond only if it does not.
+// AskIfRemoved asks servers whether this member still belongs to the group. Their member IDs are not known
+// here, so the request is addressed to this member's own ID. They respond only if it was removed.
 func (g *Group) AskIfRemoved(servers []string) {
 	for _, server := range servers {
 		if server != g.host.opt.Server && g.err == nil {
@@ -201,14 +201,14 @@ func (g *Group) AskIfRemoved(servers []string) {
 	}
 }
 
-// endLeftOut ends the group because another member has gone on without this one. Its machine gets all
-// that is in the log: some of it may have been acknowledged.
+// endLeftOut ends the group because another member was rescued. The state machine first gets all entries of
+// the log: some of them may have been acknowledged.
 func (g *Group) endLeftOut() {
 	from := max(g.applied, g.installed) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.last {
 		list, err := g.log.Entries(from, g.last, maxUncommittedBytes)
 		if err != nil {
-			break // the machine keeps what it has got so far
+			break // the state machine keeps what it has got so far
 		}
 		for i := range list {
 			if e := &list[i]; e.Kind == byte(pb.EntryNormal) && len(e.Data) > 0 && err == nil {
@@ -227,8 +227,8 @@ func (g *Group) endLeftOut() {
 	g.end(ErrLeftOut)
 }
 
-// AbandonMember records that the machine of this server's member is gone for good. The others may
-// add the server again, as a new member with a new machine.
+// AbandonMember records that the state machine of this server's member is gone permanently. The others may add
+// the server again, as a new member with a new state machine.
 func (h *Host) AbandonMember(name string) error {
 	l := h.opt.Journal.Log(name)
 	if l == nil || h.Group(name) != nil || !validName(name) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// fork gives the machines of some servers a truth of their own: what they have done without the
-// others is not compared any more.
+// fork gives the state machines of some servers a truth of their own: what they have done without the others
+// is not compared any more.
 func (w *world) fork(i int, from uint64, servers ...*server) {
 	old := w.truths[i]
 	w.truths[i] = &truth{name: old.name, acked: map[uint64]uint64{}}
@@ -24,7 +24,7 @@ func (w *world) fork(i int, from uint64, servers ...*server) {
 	}
 }
 
-// dropEnded does what a server has to do whose copy was left out.
+// dropEnded abandons the members that were left out, as their servers would.
 func (w *world) dropEnded(t *testing.T) {
 	t.Helper()
 	for i := range simGroups {
@@ -39,11 +39,11 @@ func (w *world) dropEnded(t *testing.T) {
 	}
 }
 
-// Two of three servers are gone for good. The third one, which lacks what they have agreed on in the end, goes on
-// alone. When they come back, together, they are told before they can elect, and get what it has.
+// Two of three servers are lost. The third, which lacks their last committed entries, is rescued. When the two
+// return together, they learn that they are left out before they can elect a leader, and get its data.
 func TestRescue(t *testing.T) {
 	w := newCluster(t)
-	w.pass(t, "complete", w.healthy)
+	w.tickUntil(t, "complete", w.healthy)
 	first := w.leader(0)
 	publish := func(s *server, n int) {
 		t.Helper()
@@ -72,12 +72,12 @@ func TestRescue(t *testing.T) {
 		w.stop(s, false)
 	}
 	w.cut = [simServers][simServers]bool{}
-	w.pass(t, "alone", func() bool { return last.host.Group(groupName(0)).checkRescue() == nil })
+	w.tickUntil(t, "alone", func() bool { return last.host.Group(groupName(0)).checkRescue() == nil })
 	w.fork(0, known, rest...)
 	if err := last.host.Rescue(groupName(0)); err != nil {
 		t.Fatal(err)
 	}
-	if ticks := w.pass(t, "led by N3", func() bool { return w.leader(0) == last }); ticks > 5 {
+	if ticks := w.tickUntil(t, "led by N3", func() bool { return w.leader(0) == last }); ticks > 5 {
 		t.Errorf("it took %d tenths of a second", ticks)
 	}
 	publish(last, 20)
@@ -85,11 +85,11 @@ func TestRescue(t *testing.T) {
 	if err := w.start(2); err != nil {
 		t.Fatal(err)
 	}
-	w.pass(t, "led by N3 again", func() bool { return w.leader(0) == last })
+	w.tickUntil(t, "led by N3 again", func() bool { return w.leader(0) == last })
 
 	old := w.truths[0]
 	for _, s := range rest {
-		s.machines[0].truth = &truth{name: "of those who were away", sums: []amount{s.machines[0].now}, acked: map[uint64]uint64{}}
+		s.machines[0].truth = &truth{name: "of those who were away", sums: []machineState{s.machines[0].now}, acked: map[uint64]uint64{}}
 		if err := w.start(slices.Index(w.servers, s)); err != nil {
 			t.Fatal(err)
 		}
@@ -97,14 +97,14 @@ func TestRescue(t *testing.T) {
 	kept := func() bool {
 		return !slices.ContainsFunc(rest, func(s *server) bool { return s.host.Group(groupName(0)) != nil })
 	}
-	w.pass(t, "told that they are out", kept)
-	for range 30 { // nobody takes them in with the machines that they have
-		w.pass(t, "a tick later", func() func() bool { n := 0; return func() bool { n++; return n > 1 } }())
+	w.tickUntil(t, "told that they are out", kept)
+	for range 30 { // they are not added back with their old state machines
+		w.tickUntil(t, "a tick later", func() func() bool { n := 0; return func() bool { n++; return n > 1 } }())
 		if !kept() {
-			t.Fatal("a copy that was left out is used again")
+			t.Fatal("a replica that was left out is used again")
 		}
 	}
-	w.pass(t, "complete again", func() bool {
+	w.tickUntil(t, "complete again", func() bool {
 		if l := w.leader(0); l != nil && l != last {
 			t.Fatalf("%s leads, which was left out", l.name)
 		}
@@ -112,7 +112,7 @@ func TestRescue(t *testing.T) {
 		return w.healthy()
 	})
 	publish(last, 1)
-	w.pass(t, "at rest", w.settled)
+	w.tickUntil(t, "quiesced", w.settled)
 	if w.truths[0] != old || last.machines[0].now.sum.count != 5+20+1 {
 		t.Errorf("there are %d entries in the end", last.machines[0].now.sum.count)
 	}
@@ -121,11 +121,11 @@ func TestRescue(t *testing.T) {
 // Two members that did not hear each other were both rescued. One of them stays when they meet.
 func TestTwoRescues(t *testing.T) {
 	w := newCluster(t)
-	w.pass(t, "complete", w.healthy)
+	w.tickUntil(t, "complete", w.healthy)
 	w.stop(w.servers[0], false)
 	w.cut[1][2], w.cut[2][1] = true, true
 	for _, s := range w.servers[1:3] {
-		w.pass(t, "alone", func() bool { return s.host.Group(groupName(0)).checkRescue() == nil })
+		w.tickUntil(t, "alone", func() bool { return s.host.Group(groupName(0)).checkRescue() == nil })
 	}
 	for _, s := range w.servers[1:3] {
 		if err := s.host.Rescue(groupName(0)); err != nil {
@@ -133,10 +133,10 @@ func TestTwoRescues(t *testing.T) {
 		}
 	}
 	leads := func(s *server) bool { g := s.host.Group(groupName(0)); return g != nil && g.Leads() }
-	w.pass(t, "led twice", func() bool { return leads(w.servers[1]) && leads(w.servers[2]) })
+	w.tickUntil(t, "led twice", func() bool { return leads(w.servers[1]) && leads(w.servers[2]) })
 	w.cut = [simServers][simServers]bool{}
 	w.wants[0] = []string{"N2", "N3"}
-	w.pass(t, "one group", func() bool {
+	w.tickUntil(t, "one group", func() bool {
 		w.dropEnded(t)
 		return leads(w.servers[1]) != leads(w.servers[2]) && w.servers[1].host.Group(groupName(0)) != nil && w.servers[2].host.Group(groupName(0)) != nil &&
 			len(w.leader(0).host.Group(groupName(0)).members.list) == 2

@@ -16,9 +16,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The simulation runs some servers with their groups in one goroutine: real journals on
-// disks that lose what was not synced, and a network that loses what it likes. Which of
-// all that could happen comes next is drawn from a seed, so a seed repeats exactly.
+// The simulation runs several servers with their groups in one goroutine: real journals on disks that lose
+// what was not synced, and a network that drops frames. Each next event is drawn from a seed, so a seed
+// repeats exactly.
 
 const (
 	simServers = 4 // of which each group is on three
@@ -36,26 +36,26 @@ type server struct {
 	batch    *Batch
 	paused   int // steps
 	backup   *backup
-	setBack  bool // it has an old copy of its disk, and does not know yet
+	setBack  bool // it runs on a restored backup, and does not know yet
 }
 
-// backup is a copy of a server's disk.
+// backup is a backup of a server's disk and state machines.
 type backup struct {
 	disk     *vfs.Mem
-	machines [simGroups]amount
+	machines [simGroups]machineState
 }
 
 // defect is something planted that the simulation must find.
 type defect int
 
 const (
-	noDefect     defect = iota
-	lyingDisk           // answers before what was written is on the disk
-	keepsAhead          // a leader does not take back what was not agreed on
-	cutsTooMuch         // the log is cut before the machines have it on disk
-	keepsNumber         // an empty disk does
-	votesInDoubt        // a server that has forgotten something votes as if it had not
-	readsUnasked        // a leader answers reads without asking whether it still leads
+	noDefect             defect = iota
+	lyingDisk                   // a sync returns before the data is on disk
+	keepsUncommitted            // a leader does not roll back what was not committed
+	compactsTooMuch             // the log is compacted before the state machines have it on disk
+	keepsID                     // an empty disk keeps the member IDs of the lost one
+	votesWhileRecovering        // a server that has forgotten something votes as if it had not
+	readsUnasked                // a leader answers reads without asking whether it still leads
 )
 
 type world struct {
@@ -68,16 +68,16 @@ type world struct {
 	plant   defect
 	forgets bool // entries are confirmed before they are synced
 	calm    bool // nothing goes wrong any more
-	slow    bool // machines do some things elsewhere
+	slow    bool // state machines sometimes return ErrLater
 	errs    []error
 	steps   int
 	log     []string
 	stats   struct {
-		acked, reads, leaders, takenBack, installed, kills, powerCuts, blackouts, lostDisks, oldDisks, pauses, moves int
+		acked, reads, leaders, rolledBack, installed, kills, powerCuts, blackouts, lostDisks, oldDisks, pauses, moves int
 	}
 }
 
-// logf notes what happens, for whoever looks into one seed.
+// logf records an event, when a single seed is being debugged.
 func (w *world) logf(format string, args ...any) {
 	if os.Getenv("MIDGE_SEED") != "" && os.Getenv("MIDGE_SEEDS") == "" {
 		w.log = append(w.log, fmt.Sprintf("\nstep %d: "+format, append([]any{w.steps}, args...)...))
@@ -86,7 +86,7 @@ func (w *world) logf(format string, args ...any) {
 
 func (w *world) problem(err error) { w.errs = append(w.errs, err) }
 
-// groupName returns the name of a group. Each step asks for those of the simulation.
+// groupName returns the name of a group. It does not allocate for the simulated ones, which every step needs.
 func groupName(i int) string {
 	if i < simGroups {
 		return [simGroups]string{"group-0", "group-1"}[i]
@@ -111,7 +111,7 @@ func (x wire) Send(to string, frame []byte) {
 	x.w.links[x.from][i] = append(x.w.links[x.from][i], slices.Clone(frame))
 }
 
-// unsynced is a disk that says that it has synced.
+// unsynced is a disk whose Sync does nothing.
 type unsynced struct{ vfs.FS }
 
 type unsyncedFile struct{ vfs.File }
@@ -136,8 +136,8 @@ func (w *world) journalOptions(fs vfs.FS) journal.Options {
 	}
 }
 
-func (w *world) newMachine(s *server, i int, holds amount) *machine {
-	m := &machine{world: w, truth: w.truths[i], at: s.name + " " + groupName(i), now: holds, onDisk: holds, forgetful: w.plant == keepsAhead}
+func (w *world) newMachine(s *server, i int, holds machineState) *machine {
+	m := &machine{world: w, truth: w.truths[i], at: s.name + " " + groupName(i), now: holds, onDisk: holds, forgetful: w.plant == keepsUncommitted}
 	s.machines[i] = m
 	return m
 }
@@ -157,7 +157,7 @@ func (w *world) start(n int) error {
 	join := func(group string) StateMachine {
 		for i := range simGroups {
 			if group == groupName(i) {
-				return w.newMachine(s, i, amount{})
+				return w.newMachine(s, i, machineState{})
 			}
 		}
 		return nil
@@ -172,7 +172,7 @@ func (w *world) start(n int) error {
 	for _, name := range s.host.Saved() {
 		for i := range simGroups {
 			if name == groupName(i) {
-				holds := amount{}
+				holds := machineState{}
 				if m := s.machines[i]; m != nil {
 					holds = m.now
 				}
@@ -180,7 +180,7 @@ func (w *world) start(n int) error {
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
-				if w.plant == votesInDoubt {
+				if w.plant == votesWhileRecovering {
 					g.recovery = nil
 				}
 			}
@@ -189,7 +189,7 @@ func (w *world) start(n int) error {
 	return nil
 }
 
-// stop is kill -9, or a loss of power, which may come during a write.
+// stop is kill -9, or a power loss, which may come during a write.
 func (w *world) stop(s *server, power bool) {
 	w.logf("stop %s power %v", s.name, power)
 	wreck := (*vfs.Mem)(nil)
@@ -238,8 +238,8 @@ func (w *world) forgetFrames(s *server) {
 	}
 }
 
-// healthy reports whether all copies that are wanted are there, and all know the members:
-// only then may one of the disks be lost.
+// healthy reports whether all replicas that are wanted are there, and all know the members: only then may one
+// of the disks be lost.
 func (w *world) healthy() bool {
 	for i, want := range w.wants {
 		var list []Member
@@ -269,12 +269,12 @@ func (w *world) lose(s *server) {
 	w.stop(s, false)
 	was := s.disk
 	s.disk, s.machines, s.backup, s.setBack = vfs.NewMem(), [simGroups]*machine{}, nil, false
-	if w.plant == keepsNumber {
+	if w.plant == keepsID {
 		w.pretend(s, was)
 	}
 }
 
-// pretend has an empty disk say that it is another one, with the same members.
+// pretend gives an empty disk the identity and the member IDs of a lost one.
 func (w *world) pretend(s *server, was *vfs.Mem) {
 	old, oerr := journal.Open(w.journalOptions(was))
 	j, err := journal.Open(w.journalOptions(s.disk))
@@ -333,8 +333,8 @@ func (w *world) marks(disk *vfs.Mem) (*Host, error) {
 	return h, errors.Join(h.readIdentity(own.State()), h.readHeard(others.State()))
 }
 
-// restore puts an old copy of a disk in the place of the disk, if the others have written
-// down that there was more. What they have not cannot be told.
+// restore replaces a disk with its backup, if the other servers have persisted a later mark of it. Otherwise
+// the restore could not be detected.
 func (w *world) restore(s *server) error {
 	if s.backup == nil || !w.healthy() {
 		return nil
@@ -375,7 +375,7 @@ func (w *world) save(s *server) {
 	}
 }
 
-// work has a server do what it can, and begins to write.
+// work calls Work on a server, and handles the groups that have ended.
 func (w *world) work(s *server) error {
 	if s.host == nil {
 		return nil
@@ -384,7 +384,7 @@ func (w *world) work(s *server) error {
 		s.batch = b
 	}
 	if err := s.host.Err(); errors.Is(err, ErrSetBack) {
-		// It comes back as somebody else, with nothing.
+		// It returns as a new member with an empty journal.
 		w.stop(s, false)
 		s.machines, s.setBack = [simGroups]*machine{}, false
 		_, err := journal.Quarantine(s.disk, "journal")
@@ -403,7 +403,7 @@ func (w *world) work(s *server) error {
 	return nil
 }
 
-// publish has a leader work ahead.
+// publish proposes an entry, if the server leads.
 func (w *world) publish(s *server) error {
 	err := w.propose(s, w.rng.IntN(simGroups))
 	if errors.Is(err, ErrNotLeader) || errors.Is(err, ErrTooManyUncommitted) || errors.Is(err, ErrTransferring) {
@@ -422,41 +422,41 @@ func (w *world) propose(s *server, i int) error {
 		entry := fmt.Appendf(nil, "%d by %s, %d", index, s.name, w.rng.IntN(1000))
 		entry = append(entry, make([]byte, w.rng.IntN(200))...)
 		before := m.now.sum
-		if n := len(m.ahead); n > 0 {
-			before = m.ahead[n-1].sum
+		if n := len(m.uncommitted); n > 0 {
+			before = m.uncommitted[n-1].sum
 		}
-		m.ahead = append(m.ahead, amount{index, before.add(entry)})
+		m.uncommitted = append(m.uncommitted, machineState{index, before.add(entry)})
 		return entry
 	})
 }
 
-// read has a server that takes itself for the leader read from its machine.
+// read starts a read on a server that believes it is the leader.
 func (w *world) read(s *server, i int) {
 	g, m := s.host.Group(groupName(i)), s.machines[i]
 	if g == nil {
 		return
 	}
-	question, err := g.ReadIndex()
+	request, err := g.ReadIndex()
 	if err != nil {
 		return
 	}
-	r := read{question: question, has: m.now.applied}
+	r := read{request: request, has: m.now.applied}
 	for _, index := range m.truth.acked {
 		r.acked = max(r.acked, index)
 	}
 	if m.reads = append(m.reads, r); w.plant == readsUnasked {
-		m.ReadIndexConfirmed(question)
+		m.ReadIndexConfirmed(request)
 	}
 }
 
-// sync puts the machines on disk, and cuts the log.
+// sync puts the state machines on disk, and compacts the log.
 func (w *world) sync(s *server) error {
 	for i, m := range s.machines {
 		g := s.host.Group(groupName(i))
 		if m == nil || g == nil || g.catchUp.needed {
 			continue
 		}
-		if w.plant != cutsTooMuch {
+		if w.plant != compactsTooMuch {
 			m.onDisk = m.now
 		}
 		if w.rng.IntN(2) == 0 {
@@ -468,7 +468,7 @@ func (w *world) sync(s *server) error {
 	return nil
 }
 
-// deliver hands over the next frame of some link.
+// deliver delivers the next frame of a random link.
 func (w *world) deliver(n int) error {
 	s := w.servers[n]
 	from := w.rng.IntN(simServers)
@@ -525,7 +525,7 @@ func (w *world) step() error {
 	case w.calm:
 	case k < 954:
 		if w.rng.IntN(4) == 0 {
-			err = w.trouble(n)
+			err = w.injectFault(n)
 		}
 	}
 	if err != nil {
@@ -534,11 +534,11 @@ func (w *world) step() error {
 	return w.work(s)
 }
 
-// trouble returns what may go wrong.
-func (w *world) trouble(n int) error {
+// injectFault injects a random fault.
+func (w *world) injectFault(n int) error {
 	s := w.servers[n]
 	k := w.rng.IntN(100)
-	if w.plant == keepsNumber && w.rng.IntN(3) == 0 {
+	if w.plant == keepsID && w.rng.IntN(3) == 0 {
 		k = 56 // more of what the defect is about
 	}
 	switch {
@@ -549,7 +549,7 @@ func (w *world) trouble(n int) error {
 		if w.forgets && !w.healthy() {
 			return nil // what the others have is all that there is
 		}
-		if w.forgets && w.rng.IntN(3) == 0 { // it ends in good order before
+		if w.forgets && w.rng.IntN(3) == 0 { // it shuts down cleanly first
 			if err := s.host.End(); err != nil {
 				return err
 			}
@@ -588,7 +588,7 @@ func (w *world) trouble(n int) error {
 		w.want(w.rng.IntN(simGroups))
 	case k < 90:
 		if g := s.host.Group(groupName(w.rng.IntN(simGroups))); g != nil {
-			_ = g.TransferLeadership("") // where nobody can take over it goes on
+			_ = g.TransferLeadership("") // without a successor it keeps leading
 		}
 	case k < 94:
 		s.host.NoteGone(w.servers[w.rng.IntN(simServers)].name)
@@ -596,7 +596,7 @@ func (w *world) trouble(n int) error {
 	return nil
 }
 
-// want draws the servers that a group shall be on.
+// want draws the servers that a group should be on.
 func (w *world) want(i int) {
 	if !w.healthy() {
 		return
@@ -607,7 +607,7 @@ func (w *world) want(i int) {
 	}
 }
 
-// tell tells all copies where the group shall be, as the list of streams will.
+// tell passes the wanted servers to all replicas, as the meta group does.
 func (w *world) tell() {
 	for _, s := range w.servers {
 		for i := range simGroups {
@@ -621,7 +621,7 @@ func (w *world) tell() {
 	}
 }
 
-// settled reports whether all groups have come to rest with the same in all copies.
+// settled reports whether all groups have quiesced with equal replicas.
 func (w *world) settled() bool {
 	if !w.healthy() || slices.ContainsFunc(w.servers, func(s *server) bool { return s.host == nil }) {
 		return false
@@ -643,7 +643,7 @@ func (w *world) settled() bool {
 	return true
 }
 
-// String shows where everybody is.
+// String describes the state of every member.
 func (w *world) String() string {
 	var b strings.Builder
 	for _, s := range w.servers {
@@ -658,7 +658,7 @@ func (w *world) String() string {
 				continue
 			}
 			st := g.node.Status()
-			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, rests %v; log %d to %d, commit %d, applied %d, machine %d; want %v, members %v; %+v; doubt %+v",
+			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, quiesced %v; log %d to %d, commit %d, applied %d, state machine %d; want %v, members %v; %+v; recovery %+v",
 				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.Base().Index, g.last, st.GetCommit(), g.applied,
 				g.installed, g.wanted, g.members.list, g.catchUp, g.recovery)
 		}
@@ -666,7 +666,7 @@ func (w *world) String() string {
 	return b.String()
 }
 
-// newWorld starts all servers, and founds the groups.
+// newWorld starts all servers, and bootstraps the groups.
 func newWorld(seed uint64, plant defect, forgets bool) (*world, error) {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 3)), plant: plant, forgets: forgets, calm: true}
 	for i := range simServers {
@@ -684,15 +684,15 @@ func newWorld(seed uint64, plant defect, forgets bool) (*world, error) {
 		}
 	}
 	for i := range simGroups {
-		if _, err := w.servers[i].host.Bootstrap(groupName(i), w.newMachine(w.servers[i], i, amount{})); err != nil {
+		if _, err := w.servers[i].host.Bootstrap(groupName(i), w.newMachine(w.servers[i], i, machineState{})); err != nil {
 			return w, err
 		}
 	}
 	return w, nil
 }
 
-// simulate runs one history: trouble begins when the groups are complete, and ends after
-// some steps. Then everything has to become well.
+// simulate runs one history: faults begin when the groups are complete, and end after steps. Then the groups
+// must settle.
 func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error) {
 	w, err := newWorld(seed, plant, forgets)
 	if err != nil {
@@ -707,7 +707,7 @@ func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error
 			w.calm, w.cut = true, [simServers][simServers]bool{}
 		}
 		if n > steps+300_000 {
-			return w, fmt.Errorf("does not heal:%s", w)
+			return w, fmt.Errorf("does not settle:%s", w)
 		}
 		if n%50 == 0 {
 			w.tell()
@@ -720,11 +720,11 @@ func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error
 			return w, fmt.Errorf("step %d: %w", n, w.errs[0])
 		}
 	}
-	return w, w.judge()
+	return w, w.verify()
 }
 
-// judge looks whether all that was acknowledged is in all copies.
-func (w *world) judge() error {
+// verify checks that everything acknowledged is in all replicas.
+func (w *world) verify() error {
 	for i, want := range w.wants {
 		t := w.truths[i]
 		for _, index := range t.acked {
@@ -741,8 +741,8 @@ func (w *world) judge() error {
 	return nil
 }
 
-// Whatever happens to servers, disks and the network: what was acknowledged stays, all
-// copies become the same, and groups that nobody uses come to rest. [JC-44] [JC-80] [JC-97]
+// Whatever happens to servers, disks and the network: what was acknowledged stays, all replicas converge, and
+// idle groups quiesce. [JC-44] [JC-80] [JC-97]
 func TestNothingAcknowledgedIsLost(t *testing.T) {
 	from, to := testutil.Seeds(20)
 	runSeeds(t, from, to, false)
@@ -768,13 +768,13 @@ func runSeeds(t *testing.T, from, to uint64, forgets bool) {
 	}
 	total := &world{}
 	for _, seed := range seeds {
-		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
+		cryptotest.SetGlobalRandom(t, seed) // etcd/raft draws its election timeouts there
 		w, err := simulate(seed, simSteps, noDefect, forgets)
 		if err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d tells how it came to this)%s", seed, err, seed, strings.Join(w.log, ""))
 		}
 		a, b := &total.stats, &w.stats
-		a.acked, a.leaders, a.takenBack, a.installed = a.acked+b.acked, a.leaders+b.leaders, a.takenBack+b.takenBack, a.installed+b.installed
+		a.acked, a.leaders, a.rolledBack, a.installed = a.acked+b.acked, a.leaders+b.leaders, a.rolledBack+b.rolledBack, a.installed+b.installed
 		a.kills, a.powerCuts, a.blackouts, a.pauses = a.kills+b.kills, a.powerCuts+b.powerCuts, a.blackouts+b.blackouts, a.pauses+b.pauses
 		a.lostDisks, a.oldDisks, a.moves, a.reads = a.lostDisks+b.lostDisks, a.oldDisks+b.oldDisks, a.moves+b.moves, a.reads+b.reads
 	}
@@ -792,17 +792,17 @@ func TestPlantedDefectsAreFound(t *testing.T) {
 		what  string
 	}{
 		{lyingDisk, "a disk that has not synced what it says"},
-		{keepsAhead, "a former leader that keeps what was not agreed on"},
+		{keepsUncommitted, "a former leader that keeps what was not committed"},
 		{readsUnasked, "a former leader that answers reads"},
-		{cutsTooMuch, "a log that is cut before the machine is on disk"},
-		{keepsNumber, "a server that has lost its disk, and votes as who it was"},
-		{votesInDoubt, "a server that has lost power, and votes for whoever has more than is left to it"},
+		{compactsTooMuch, "a log that is compacted before the state machine is on disk"},
+		{keepsID, "a server that has lost its disk, and votes as who it was"},
+		{votesWhileRecovering, "a server that has lost power, and votes for whoever has more than is left to it"},
 	} {
 		err := error(nil)
 		seed := uint64(0)
 		for ; seed < 60 && err == nil; seed++ {
 			cryptotest.SetGlobalRandom(t, seed)
-			_, err = simulate(seed, simSteps, x.plant, x.plant == votesInDoubt)
+			_, err = simulate(seed, simSteps, x.plant, x.plant == votesWhileRecovering)
 		}
 		if err == nil {
 			t.Errorf("%s was not found", x.what)

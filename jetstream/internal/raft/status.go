@@ -23,7 +23,7 @@ type Status struct {
 	CatchingUp bool
 	Voters     int
 	Changing   bool       // members are being changed
-	Stuck      bool       // nobody leads, and too many are lost to elect
+	Stuck      bool       // there is no leader, and too many members are lost to elect one
 	Progress   []Progress // of the others
 }
 

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// No publish waits for a tick while a copy that was away gets the leader's state. The stream has gaps,
-// so the leader must stop for each part until its work is agreed on. Time passes in the bubble only
-// when everybody waits.
+// No publish waits for a tick while a returning replica fetches a snapshot from the leader. The stream has
+// gaps, so for each part the leader must pause until its entries are committed. Time passes in the bubble only
+// when all goroutines wait.
 func TestCatchingUpStallsNoPublish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := (&trio{t: t, answers: make(chan string, 100), perSubject: 1}).begin()
-		<-time.After(10 * time.Second) // all copies are there
+		<-time.After(10 * time.Second) // all replicas have joined
 		x.stop(2)
 		<-time.After(2 * time.Second) // the leader keeps no log for it any more
 		b, large := x.brokers[0], make([]byte, 128<<10)
@@ -23,7 +23,7 @@ func TestCatchingUpStallsNoPublish(t *testing.T) {
 			b.client.PublishAs(b.account, fmt.Append(nil, "s.", i), nil, nil, nil, large)
 			last = x.publish(fmt.Sprint("replaced by the next ", i))
 		}
-		if err := x.members[0].Save(); err != nil {
+		if err := x.replicas[0].Save(); err != nil {
 			t.Fatal(err)
 		}
 
@@ -36,7 +36,7 @@ func TestCatchingUpStallsNoPublish(t *testing.T) {
 			}
 			return false
 		})
-		if _, err := x.members[2].Restart(); err != nil {
+		if _, err := x.replicas[2].Restart(); err != nil {
 			t.Fatal(err)
 		}
 		<-begun
@@ -47,9 +47,9 @@ func TestCatchingUpStallsNoPublish(t *testing.T) {
 			}
 		}
 		if <-time.After(10 * time.Second); returned.State().LastSeq != b.stream.Messages.State().LastSeq {
-			t.Errorf("the copy has come to message %d of %d", returned.State().LastSeq, b.stream.Messages.State().LastSeq)
+			t.Errorf("the replica has come to message %d of %d", returned.State().LastSeq, b.stream.Messages.State().LastSeq)
 		}
-		for i := range x.sites {
+		for i := range x.nodes {
 			x.stop(i)
 		}
 	})

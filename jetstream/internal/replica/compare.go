@@ -10,12 +10,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// Copies that have applied the same entries have the same content. If a bug or a memory fault changed
-// one of them, nobody would notice until it led. So a leader writes its totals into the log, when it
-// begins to lead and then each minute, and each copy compares them with its own at that entry. The
-// majority is right: a copy that differs from it is set aside and replaced by a new one.
+// Replicas that have applied the same entries have the same content. If a bug or a memory fault changed one of
+// them, nobody would notice until it led. So a leader writes its totals into the log, when it begins to lead
+// and then each minute, and each replica compares them with its own at that entry. The majority is right: a
+// replica that differs from it is quarantined and replaced by a new one.
 
-// difference is how a copy differs from the one that led.
+// difference describes how this replica differs from the leader at a comparison.
 type difference struct {
 	stream.TotalsMismatch
 	leader  string    // the server
@@ -23,10 +23,10 @@ type difference struct {
 	settled bool      // the verdict is final and logged
 }
 
-// compareTimeout is how long the other copies get to reach the same entry.
+// compareTimeout is how long the other replicas get to reach the same entry.
 const compareTimeout = 5 * time.Second
 
-// noteDifference records err if it is an entry.Difference, and returns any other error.
+// noteDifference records err if it is a stream.TotalsMismatch, and returns any other error.
 func (rep *Replica) noteDifference(err error) error {
 	var d *stream.TotalsMismatch
 	if !errors.As(err, &d) {
@@ -38,7 +38,7 @@ func (rep *Replica) noteDifference(err error) error {
 	return nil
 }
 
-// serveComparison answers with what this copy had when it was compared with its leader's.
+// serveComparison responds with this replica's result of a comparison with its leader.
 func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 	if q.Wrong {
 		rep.wrong.Store(true)
@@ -50,12 +50,12 @@ func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 	return &catchup.Response{Compared: rep.Stream.Messages.State().Applied >= q.Compared}
 }
 
-// IsWrong reports whether this copy differs from the majority. The server stays a member of the
-// group, whose log is not at fault.
+// IsWrong reports whether this replica differs from the majority. The server stays a member of the group,
+// whose log is not at fault.
 func (rep *Replica) IsWrong() bool { return rep.wrong.Load() }
 
-// settleDifference arranges for a copy that differs from the majority to be replaced. One goroutine
-// calls it periodically.
+// settleDifference arranges for a replica that differs from the majority to be replaced. One goroutine calls
+// it periodically.
 func (rep *Replica) settleDifference() {
 	if d := rep.differs.Load(); d != nil && !d.settled && time.Now().After(d.until) {
 		rep.judgeDifference(d)
@@ -71,9 +71,9 @@ func (rep *Replica) settleDifference() {
 	}
 }
 
-// judgeDifference asks the other voters to find out which is wrong, this copy or its leader's.
+// judgeDifference asks the other voters to find out which is wrong, this replica or its leader's.
 func (rep *Replica) judgeDifference(d *difference) {
-	voters, asLeader, asThis, silent := 2, 1, 1, 0 // with the two that differ
+	voters, asLeader, asThis, silent := 2, 1, 1, 0 // counting the leader and this replica
 	for _, c := range rep.Progress() {
 		if c.Role&raft.Voter == 0 || c.Server == d.leader {
 			continue
@@ -96,7 +96,7 @@ func (rep *Replica) judgeDifference(d *difference) {
 	case 2*asThis > voters:
 		rep.warn("most replicas match the local one: that of %s is replaced", d.leader)
 		if rep.opt.Ask(d.leader, &catchup.Request{Group: rep.opt.Group, Wrong: true}, new(catchup.Response)) != nil {
-			return // again the next time
+			return // retried by the next call
 		}
 	case silent > 0:
 		return

@@ -11,36 +11,36 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// A copy that has something else than the others is found, told of and replaced, whether it leads or not.
-func TestCopyThatDiffersIsReplaced(t *testing.T) {
+// A replica that differs from the others is detected, logged and replaced, whether it leads or not.
+func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 	for odd, says := range []string{"that of N0 is replaced", "the local one is replaced"} {
 		synctest.Test(t, func(t *testing.T) {
 			x := &trio{t: t, answers: make(chan string, 100)}
-			for i := range x.sites {
+			for i := range x.nodes {
 				x.start(i)
 			}
 			var replaced [3]bool
-			for i, rep := range x.members {
+			for i, rep := range x.replicas {
 				rep.opt.Ended = func() { replaced[i] = true }
 			}
-			if err := x.members[0].Bootstrap(); err != nil {
+			if err := x.replicas[0].Bootstrap(); err != nil {
 				t.Fatal(err)
 			}
-			x.members[0].Want([]string{"N0", "N1", "N2"})
-			if !x.members[0].AwaitLeader(10 * time.Second) {
+			x.replicas[0].Want([]string{"N0", "N1", "N2"})
+			if !x.replicas[0].AwaitLeader(10 * time.Second) {
 				t.Fatal("the first server does not lead")
 			}
 			for n := range 20 {
 				x.publish(fmt.Sprint("text ", n))
 			}
-			<-time.After(10 * time.Second) // all copies are there
+			<-time.After(10 * time.Second) // all replicas have joined
 			compare := func() {
-				for _, rep := range x.members {
+				for _, rep := range x.replicas {
 					rep.Compare()
 				}
 				for range 20 {
 					<-time.After(time.Second)
-					for _, rep := range x.members {
+					for _, rep := range x.replicas {
 						rep.Maintain()
 					}
 				}
@@ -52,7 +52,7 @@ func TestCopyThatDiffersIsReplaced(t *testing.T) {
 			}
 			x.old.Store(false)
 			if compare(); replaced != [3]bool{} {
-				t.Fatalf("copies that are equal are replaced: %v", replaced)
+				t.Fatalf("replicas that are equal are replaced: %v", replaced)
 			}
 			altered := []int{1}
 			if odd == 0 { // the leader is the one that differs, though it has done nothing
@@ -60,18 +60,18 @@ func TestCopyThatDiffersIsReplaced(t *testing.T) {
 			}
 			for _, i := range altered {
 				x.stop(i)
-				x.copies[i].Remove(x.members[i])
+				x.registries[i].Remove(x.replicas[i])
 				x.remove(i, 7)
 				x.start(i)
-				if found, err := x.members[i].Restart(); err != nil || !found {
-					t.Fatalf("the copy does not go on: %v", err)
+				if found, err := x.replicas[i].Restart(); err != nil || !found {
+					t.Fatalf("the replica does not continue: %v", err)
 				}
-				x.members[i].opt.Ended = func() { replaced[i] = true }
+				x.replicas[i].opt.Ended = func() { replaced[i] = true }
 				<-time.After(10 * time.Second)
 			}
 			x.publish("text 20")
 			if compare(); !replaced[odd] || replaced[1-odd] || replaced[2] {
-				t.Errorf("the copy of N%d differs, replaced are %v", odd, replaced)
+				t.Errorf("the replica of N%d differs, replaced are %v", odd, replaced)
 			}
 			log := ""
 			for _, l := range x.logs {
@@ -80,14 +80,14 @@ func TestCopyThatDiffersIsReplaced(t *testing.T) {
 			if !strings.Contains(log, says) || !strings.Contains(log, "20 messages from 1 to 21") {
 				t.Errorf("the logs do not say %q, but\n%s", says, log)
 			}
-			for i := range x.sites {
+			for i := range x.nodes {
 				x.stop(i)
 			}
 		})
 	}
 }
 
-// remove removes a message from a copy whose server is down.
+// remove removes a message from a replica whose server is down.
 func (x *trio) remove(i int, seq uint64) {
 	x.t.Helper()
 	s, err := file.Open(file.Options{FS: x.disks[i], Dir: "data/msgs", Identity: 7, Replicated: true, Sync: file.SyncInterval})

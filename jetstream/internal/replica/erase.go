@@ -5,18 +5,17 @@ import (
 	"time"
 )
 
-// The entry that stored a message is still in the group's log when the message is erased. So each
-// server saves its replica early, cuts the log behind the erasure, and has the journal rewrite its
-// files. [J-14]
+// The entry that stored a message is still in the group's log when the message is erased. So each server saves
+// its replica early, compacts the log past the erasure, and has the journal rewrite its files. [J-14]
 
 const (
-	// eraseLook is how often the replicas are checked for erasures.
-	eraseLook = time.Second
+	// eraseCheckInterval is how often the replicas are checked for erasures.
+	eraseCheckInterval = time.Second
 	// erasePause follows a round that has saved replicas, so that many erasures share the next one.
 	erasePause = 3 * time.Second
 )
 
-// erasures are those whose messages may still be in the journal.
+// erasures tracks the erasures whose messages may still be in the journal.
 type erasures struct {
 	pending map[*Replica]uint64 // the index of the entry that erases
 	next    time.Time           // of the next round
@@ -28,7 +27,7 @@ func (r *Registry) expungeIfDue() {
 	if time.Now().Before(e.next) {
 		return
 	}
-	if e.next = time.Now().Add(eraseLook - saveLook/2); r.expunge() {
+	if e.next = time.Now().Add(eraseCheckInterval - saveCheckInterval/2); r.expunge() {
 		e.next = time.Now().Add(erasePause)
 	}
 }
@@ -40,8 +39,8 @@ func (r *Registry) expungeNow() {
 	r.expunge()
 }
 
-// expunge runs one round, and reports whether there were erasures. A later erasure waits until the
-// pending one is done: on a busy stream the newest entries can never be cut.
+// expunge runs one round, and reports whether there were erasures. A later erasure waits until the pending one
+// is done: on a busy stream the newest entries can never be compacted.
 func (r *Registry) expunge() (found bool) {
 	e := &r.erasures
 	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.OfStream(rep.Stream) != rep })
@@ -66,13 +65,13 @@ func (r *Registry) expunge() (found bool) {
 	return found
 }
 
-// expunge has the entries up to an index taken out of the journal, and reports whether it could. A
-// leader keeps them while a follower that it reaches lacks them.
+// expunge schedules the removal of the entries up to an index from the journal, and reports whether it could.
+// A leader keeps them while a reachable follower lacks them.
 func (rep *Replica) expunge(index uint64) (done bool) {
 	if err := rep.saveChanges(); err != nil {
 		rep.Stream.Env.Log.Debugf("JetStream: save stream %s: %v", rep.Stream.Name, err)
 		return false
 	}
-	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.Expunge(index) }) // after the cut, which is queued
+	_ = rep.opt.Groups.Call(func() { done = rep.group != nil && rep.group.Expunge(index) }) // after the compaction, which is queued
 	return done
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A leader that is cut off does not know at once that another one has taken over and stored more. It answers
-// no read with what it has, and refuses no message because of it. [JC-80] [JC-81]
+// A leader that is cut off does not know at once that a new leader has stored more. It answers no read from
+// its stale data, and rejects no message because of it. [JC-80] [JC-81]
 func TestFormerLeaderAnswersNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		x.publish("first")
-		<-time.After(10 * time.Second) // all copies are there, and rest
+		<-time.After(10 * time.Second) // all replicas have joined, and the group has quiesced
 		former := x.brokers[0]
 		var last uint64
 		read := func() error { return former.stream.Read(func() { last = former.stream.Messages.State().LastSeq }) }
@@ -31,13 +31,13 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 		<-time.After(10 * time.Second)
 
 		x.setLost(func(to string) bool { return to == "N0" })
-		x.site(1).NoteGone("N0")
-		x.site(2).NoteGone("N0")
+		x.node(1).NoteGone("N0")
+		x.node(2).NoteGone("N0")
 		<-time.After(500 * time.Millisecond)
 		publishBehind(x.brokers[1], "1")
 		publishBehind(x.brokers[2], "1")
-		if answer := <-x.answers; answer != `{"stream":"S","seq":2}` || !x.members[0].Leadership().Leads {
-			t.Fatalf("the next leader answers %s, and the first has %+v", answer, x.members[0].Leadership())
+		if answer := <-x.answers; answer != `{"stream":"S","seq":2}` || !x.replicas[0].Leadership().Leads {
+			t.Fatalf("the next leader answers %s, and the first has %+v", answer, x.replicas[0].Leadership())
 		}
 
 		publishBehind(former, "2")
@@ -48,7 +48,7 @@ func TestFormerLeaderAnswersNothing(t *testing.T) {
 		if len(x.answers) > 0 {
 			t.Errorf("the former leader answers %s", <-x.answers)
 		}
-		for i := range x.sites {
+		for i := range x.nodes {
 			x.stop(i)
 		}
 	})

@@ -8,16 +8,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// What a leader and its successor both do in an orderly change of leader (handover.go).
+// The steps of a leadership transfer that the leader and its successor have in common (transfer.go).
 
-// newForwarding returns a relay. What both copies hold fits into one inbox.
-func (rep *Replica) newForwarding(id uint64, gives bool) *forwarding {
-	half := pile{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
-	return &forwarding{id: id, gives: gives, settled: make(chan struct{}, 1), heard: make(chan struct{}, 1), held: half, passed: half}
+// newForwarding returns a forwarding whose buffers are sized so that what both replicas hold fits into one
+// inbox.
+func (rep *Replica) newForwarding(id uint64, isLeader bool) *forwarding {
+	half := publishBuffer{maxMsgs: rep.Stream.Env.MaxBufferedMsgs/2 + 1, maxBytes: rep.Stream.Env.MaxBufferedBytes/2 + 1}
+	return &forwarding{id: id, isLeader: isLeader, settled: make(chan struct{}, 1), heard: make(chan struct{}, 1), held: half, forwarded: half}
 }
 
-// closeGate has a leader hold publishes from now on, and returns its term, 0 if it does not lead. It runs on
-// the stream's goroutine.
+// closeGate makes a leader hold publishes, and returns its term, 0 if it does not lead. It runs on the
+// stream's goroutine.
 func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 	if rep.lead != 0 {
 		rep.gate.change(func() { rep.gate.forwarding = r })
@@ -26,8 +27,8 @@ func (rep *Replica) closeGate(r *forwarding) (term uint64) {
 	return rep.lead
 }
 
-// openGate ends a relay and returns what it has held. If then is not nil it is called with that between
-// the stream's turns and under the gate's lock, before any later publish passes.
+// openGate ends a forwarding and returns the publishes that it has held. If then is not nil, it gets them
+// instead, between the stream's turns and under the gate's lock, before any later publish passes.
 func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (held []catchup.Publish) {
 	rep.awaitTurn(func() {
 		rep.gate.change(func() {
@@ -43,7 +44,7 @@ func (rep *Replica) openGate(r *forwarding, then func(held []catchup.Publish)) (
 	return held
 }
 
-// removeIdleGate takes a gate that has nothing to do out of the way of publishes. It runs on the stream's
+// removeIdleGate removes a gate that has nothing to do from the publish path. It runs on the stream's
 // goroutine, under the gate's lock.
 func (rep *Replica) removeIdleGate() {
 	if rep.gate.forwarding == nil && len(rep.gate.twins) == 0 {
@@ -51,7 +52,7 @@ func (rep *Replica) removeIdleGate() {
 	}
 }
 
-// unsubscribe ends the subscriptions of a relay.
+// unsubscribe ends the subscriptions of a forwarding.
 func (rep *Replica) unsubscribe(r *forwarding) {
 	var subs []*core.Subscription
 	rep.gate.change(func() { subs, r.subs = r.subs, nil })
@@ -60,14 +61,14 @@ func (rep *Replica) unsubscribe(r *forwarding) {
 	}
 }
 
-// sendStep sends a step to the other server, and reports whether that takes part in the relay.
+// sendStep sends a step to the other server, and reports whether that takes part in the forwarding.
 func (rep *Replica) sendStep(server string, step *catchup.Forwarding) bool {
 	var a catchup.Response
 	return rep.opt.Ask(server, &catchup.Request{Group: rep.opt.Group, Relay: step}, &a) == nil && a.Accepted
 }
 
-// serveForwarding takes a step from the other server, and reports whether this one takes part in the relay.
-// It does not wait.
+// serveForwarding handles a step from the other server, and reports whether this one takes part in the
+// forwarding. It does not block.
 func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 	if step.Step == catchup.StepExpect {
 		return rep.beginTakingLead(step)
@@ -79,7 +80,7 @@ func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 		return false
 	}
 	for _, p := range step.Publishes {
-		r.passed.add(p)
+		r.forwarded.add(p)
 	}
 	if r.complete = step.Step == catchup.StepLast; step.Step != catchup.StepMore {
 		signal(r.heard)
@@ -100,7 +101,7 @@ func (rep *Replica) awaitTurn(f func()) {
 	}
 }
 
-// await reports whether c has an element before it is late and before the stream ends.
+// await receives from c, and reports whether it did so before late fired or the stream ended.
 func (rep *Replica) await(c <-chan struct{}, late <-chan time.Time) bool {
 	select {
 	case <-c:

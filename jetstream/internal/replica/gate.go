@@ -10,37 +10,37 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// gate holds publishes back while the leader changes (handover.go). For a moment two servers
-// subscribe to the stream's subjects, so the successor may get a publish twice: from the former
-// leader, and directly. The second is its twin, which the gate drops.
+// gate holds publishes back during a leadership transfer (transfer.go). For a moment two servers subscribe to
+// the stream's subjects, so the successor may get a publish twice: from the former leader, and directly. The
+// second is its twin, which the gate drops.
 type gate struct {
-	mu         sync.Mutex  // guards the fields below, and the mutable ones of relay
+	mu         sync.Mutex  // guards the fields below, and the mutable ones of forwarding
 	forwarding *forwarding // nil while publishes pass
 	twins      []*twins
 }
 
-// forwarding is this copy's part in one orderly change of leader.
+// forwarding is this replica's state in one leadership transfer.
 type forwarding struct {
-	id      uint64
-	gives   bool          // this copy is the leader, not the successor
-	settled chan struct{} // has an element once this copy has begun or ceased to lead, or stays
-	heard   chan struct{} // has an element once the other has sent its last step
+	id       uint64
+	isLeader bool          // this replica is the leader, not the successor
+	settled  chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
+	heard    chan struct{} // signaled once the other replica has sent its last step
 
-	held     pile
-	passed   pile                 // what the leader has held, at its successor
-	complete bool                 // passed has all of it
-	subs     []*core.Subscription // to the stream's subjects, while this copy does not lead
+	held      publishBuffer
+	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded
+	complete  bool                 // the leader has forwarded all of them
+	subs      []*core.Subscription // to the stream's subjects, while this replica does not lead
 }
 
-// pile is publishes in their order. What does not fit is lost, as in a full inbox.
-type pile struct {
+// publishBuffer holds publishes in order. What does not fit is dropped, as in a full inbox.
+type publishBuffer struct {
 	list              []catchup.Publish
 	bytes             int
 	maxMsgs, maxBytes int
 }
 
-// add copies a publish to the pile, and reports whether there was room.
-func (p *pile) add(m catchup.Publish) bool {
+// add appends a clone of a publish, and reports whether it fitted.
+func (p *publishBuffer) add(m catchup.Publish) bool {
 	if len(p.list) >= p.maxMsgs || p.bytes >= p.maxBytes {
 		return false
 	}
@@ -49,8 +49,8 @@ func (p *pile) add(m catchup.Publish) bool {
 	return true
 }
 
-// takeAll empties the pile.
-func (p *pile) takeAll() (list []catchup.Publish) {
+// takeAll empties the buffer and returns its publishes.
+func (p *publishBuffer) takeAll() (list []catchup.Publish) {
 	list, p.list, p.bytes = p.list, nil, 0
 	return list
 }
@@ -59,7 +59,7 @@ func (p *pile) takeAll() (list []catchup.Publish) {
 func (g *gate) divert(m catchup.Publish, again bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !again && slices.ContainsFunc(g.twins, func(t *twins) bool { return t.strike(&m) }) {
+	if !again && slices.ContainsFunc(g.twins, func(t *twins) bool { return t.consume(&m) }) {
 		return true
 	}
 	if g.forwarding != nil {
@@ -75,7 +75,7 @@ func (g *gate) change(f func()) {
 	f()
 }
 
-// noteSettled wakes the relay, if there is one, because it is decided who leads.
+// noteSettled wakes the forwarding, if there is one, because it is decided who leads.
 func (g *gate) noteSettled() {
 	g.change(func() {
 		if g.forwarding != nil {
@@ -91,9 +91,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// twins counts the publishes that a former leader has passed on, by their fingerprints. Publishes
-// that are the same in everything cannot be told from twins: of those one may be lost, without an
-// acknowledgement, but none is stored twice.
+// twins counts the publishes that a former leader has forwarded, by their fingerprints. Identical publishes
+// cannot be told from twins: one of those may be lost, without an acknowledgement, but none is stored twice.
 type twins struct {
 	hash   maphash.Hash
 	counts map[uint64]int
@@ -107,8 +106,8 @@ func newTwins(passed []catchup.Publish) *twins {
 	return t
 }
 
-// strike reports whether a publish is a twin. Each publish has only one.
-func (t *twins) strike(m *catchup.Publish) bool {
+// consume reports whether a publish is a twin, and if so counts it off: each forwarded publish has only one.
+func (t *twins) consume(m *catchup.Publish) bool {
 	key := t.fingerprint(m)
 	if t.counts[key] == 0 {
 		return false
@@ -117,8 +116,8 @@ func (t *twins) strike(m *catchup.Publish) bool {
 	return true
 }
 
-// fingerprint sums up what is the same in a publish by whichever way it has come. Servers change
-// headers on the way, so those count only where there is no reply subject to tell publishes apart.
+// fingerprint hashes the parts of a publish that do not depend on its path. Servers change headers on the way,
+// so those count only where there is no reply subject to tell publishes apart.
 func (t *twins) fingerprint(m *catchup.Publish) uint64 {
 	t.hash.Reset()
 	write := func(b []byte) {
@@ -130,7 +129,7 @@ func (t *twins) fingerprint(m *catchup.Publish) uint64 {
 	for header := m.Header; len(m.Reply) == 0 && len(header) > 0; {
 		var line []byte
 		line, header, _ = bytes.Cut(header, []byte("\r\n"))
-		if isPublishers(line) {
+		if isPublisherHeader(line) {
 			write(line)
 		}
 	}
@@ -138,12 +137,12 @@ func (t *twins) fingerprint(m *catchup.Publish) uint64 {
 	return t.hash.Sum64()
 }
 
-// serversLines begin the lines of a header block that servers may add or change.
-var serversLines = [][]byte{[]byte("NATS/"), []byte("Nats-Trace-"), []byte("Midge-Trace-"), []byte("traceparent"), []byte("Nats-Request-Info")}
+// serverHeaderPrefixes begin the header lines that servers may add or change.
+var serverHeaderPrefixes = [][]byte{[]byte("NATS/"), []byte("Nats-Trace-"), []byte("Midge-Trace-"), []byte("traceparent"), []byte("Nats-Request-Info")}
 
-// isPublishers reports whether a line of a header block is as its publisher has sent it.
-func isPublishers(line []byte) bool {
-	return len(line) > 0 && !slices.ContainsFunc(serversLines, func(start []byte) bool {
+// isPublisherHeader reports whether a header line is one that servers leave as the publisher sent it.
+func isPublisherHeader(line []byte) bool {
+	return len(line) > 0 && !slices.ContainsFunc(serverHeaderPrefixes, func(start []byte) bool {
 		return len(line) >= len(start) && bytes.EqualFold(line[:len(start)], start)
 	})
 }

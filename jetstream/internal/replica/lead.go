@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// The successor's part in an orderly change of leader; handover.go describes the steps.
+// The successor's part in an orderly leadership transfer; transfer.go describes the steps.
 
 const (
 	// twinTimeout is how long a twin may be on its way over a route.
@@ -17,10 +17,11 @@ const (
 	twinMargin = time.Second
 )
 
-// takeLead holds publishes until this copy leads and has those of the leader before it.
+// takeLead holds publishes until this replica leads and has those of the leader before it.
 func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
 	broker, late := rep.Stream.Env.Broker, time.After(forwardTimeout)
-	// What is on its way here already, for other subscribers, may have been stored by the leader.
+	// Publishes that are already in flight to this server, for other subscribers, may have been stored by the
+	// leader.
 	broker.AwaitRoutes(routeTimeout)
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.change(func() { r.held.takeAll() })
@@ -35,9 +36,9 @@ func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
 		if !r.complete || rep.lead != from.Term+1 { // a leader in between may have stored them
 			return
 		}
-		t = newTwins(r.passed.list)
+		t = newTwins(r.forwarded.list)
 		rep.gate.twins = append(rep.gate.twins, t)
-		rep.machine.PutBack(append(r.passed.takeAll(), slices.DeleteFunc(held, func(p catchup.Publish) bool { return t.strike(&p) })...))
+		rep.machine.PutBack(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.Publish) bool { return t.consume(&p) })...))
 	})
 	broker.AwaitRoutes(twinTimeout)
 	rep.await(nil, time.After(twinMargin))
@@ -49,13 +50,13 @@ func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
 	})
 }
 
-// isTakingOver reports whether this copy is the successor in a relay.
-func (g *gate) isTakingOver() (takes bool) {
-	g.change(func() { takes = g.forwarding != nil && !g.forwarding.gives })
+// isSuccessor reports whether this replica is the successor in a forwarding.
+func (g *gate) isSuccessor() (takes bool) {
+	g.change(func() { takes = g.forwarding != nil && !g.forwarding.isLeader })
 	return takes
 }
 
-// isComplete reports whether the leader has passed on all that it has held.
+// isComplete reports whether the leader has forwarded all that it has held.
 func (g *gate) isComplete(r *forwarding) (complete bool) {
 	g.change(func() { complete = r.complete })
 	return complete
@@ -68,13 +69,13 @@ func (rep *Replica) subscribe(r *forwarding) {
 		return
 	}
 	for _, subject := range rep.Stream.Config().Subjects {
-		if sub, err := rep.Stream.Subscribe(subject); err == nil { // else it fails again, when the copy leads
+		if sub, err := rep.Stream.Subscribe(subject); err == nil { // an error recurs when the replica leads
 			rep.gate.change(func() { r.subs = append(r.subs, sub) })
 		}
 	}
 }
 
-// takeSubscriptions returns those of a relay, for a copy that begins to lead.
+// takeSubscriptions removes and returns the forwarding's subscriptions, for a replica that begins to lead.
 func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 	rep.gate.change(func() {
 		if r := rep.gate.forwarding; r != nil {
@@ -84,7 +85,7 @@ func (rep *Replica) takeSubscriptions() (subs []*core.Subscription) {
 	return rep.keepSubjects(subs)
 }
 
-// beginTakingLead makes this copy the successor, and reports whether it can be.
+// beginTakingLead makes this replica the successor, and reports whether it can be.
 func (rep *Replica) beginTakingLead(from *catchup.Forwarding) bool {
 	if !rep.follows.Load() {
 		return false

@@ -20,14 +20,14 @@ func (rep *Replica) ShouldReportLost() bool {
 	return true
 }
 
-// LacksLeader reports whether this copy has known of no leader for some time.
+// LacksLeader reports whether this replica has known of no leader for some time.
 func (rep *Replica) LacksLeader(d time.Duration) bool {
 	who := rep.Leadership()
 	return who.Leader == "" && time.Since(who.Since) >= d
 }
 
-// IsBehind reports whether this copy has had no leader, or has not been current, for at least d. It
-// returns false for a nil Member.
+// IsBehind reports whether this replica has had no leader, or has not been current, for at least d. It returns
+// false for a nil Replica.
 func (rep *Replica) IsBehind(d time.Duration) bool {
 	return rep != nil && (rep.Leadership().Leader == "" || !rep.servesDirect.Load()) && time.Since(rep.Leadership().Since) >= d
 }

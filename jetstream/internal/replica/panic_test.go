@@ -8,11 +8,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A leader that panics in the middle of a change fails, and another replica goes on without the change.
+// A leader that panics in the middle of a change fails, and another replica continues without the change.
 func TestPanicOnLeader(t *testing.T) {
 	x := startTrio(t)
 	before := x.publish("before")
-	s := x.members[0].Stream
+	s := x.replicas[0].Stream
 	err := s.Call(func() {
 		_, _ = s.Messages.Append([]store.Record{{Subject: []byte("s.half")}}, false)
 		panic("planted")
@@ -23,7 +23,7 @@ func TestPanicOnLeader(t *testing.T) {
 	if seq := x.publish("afterwards"); seq != before+1 {
 		t.Errorf("the next message has sequence %d, after %d", seq, before)
 	}
-	if x.members[0].Failed() == nil {
+	if x.replicas[0].Failed() == nil {
 		t.Error("the replica is not marked for reopening")
 	}
 }

@@ -8,42 +8,42 @@ import (
 	"time"
 )
 
-// The server that began a stream's group was away for long, and is killed while the others give its copy
-// what it lacks: it begins that anew.
+// A stream's bootstrap server was away for long, and is killed while it fetches a snapshot. It starts the
+// transfer over.
 func TestKilledWhileCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &trio{t: t, answers: make(chan string, 100)}
-		for i := range x.sites {
+		for i := range x.nodes {
 			x.start(i)
 		}
-		if err := x.members[0].Bootstrap(); err != nil {
+		if err := x.replicas[0].Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
-		x.members[0].Want([]string{"N0", "N1", "N2"})
-		if !x.members[0].AwaitLeader(10 * time.Second) {
+		x.replicas[0].Want([]string{"N0", "N1", "N2"})
+		if !x.replicas[0].AwaitLeader(10 * time.Second) {
 			t.Fatal("the first server does not lead")
 		}
 		for n := range 20 {
 			x.publish(fmt.Sprint("text ", n))
 		}
-		<-time.After(10 * time.Second) // all copies are there
+		<-time.After(10 * time.Second) // all replicas have joined
 		x.stop(0)
-		x.copies[0].Remove(x.members[0])
+		x.registries[0].Remove(x.replicas[0])
 		for n := 20; n < 40; n++ {
 			x.publish(fmt.Sprint("text ", n))
 		}
-		for _, rep := range x.members[1:] { // so the log forgets how it came to this
+		for _, rep := range x.replicas[1:] { // compacts the logs
 			if err := rep.Save(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		restart := func() {
 			x.start(0)
-			if found, err := x.members[0].Restart(); err != nil || !found {
-				t.Fatalf("the copy does not go on: %v", err)
+			if found, err := x.replicas[0].Restart(); err != nil || !found {
+				t.Fatalf("the replica does not continue: %v", err)
 			}
 		}
-		begun := func(to string) bool { // to get the others' state
+		begun := func(to string) bool { // whether the snapshot transfer has begun
 			return to == "N0" && x.brokers[0].stream.Messages.State().Applied == 0
 		}
 		x.setLost(begun)
@@ -55,13 +55,13 @@ func TestKilledWhileCatchingUp(t *testing.T) {
 		x.stop(0)
 		x.setLost(nil)
 		x.disks[0] = disk
-		x.copies[0].Remove(x.members[0])
+		x.registries[0].Remove(x.replicas[0])
 		restart()
 		<-time.After(10 * time.Second)
 		if st := x.brokers[0].stream.Messages.State(); st.Messages != 40 || st.LastSeq != 40 {
 			t.Errorf("it has %d messages up to %d, want 40; its log says\n%s", st.Messages, st.LastSeq, x.logs[0])
 		}
-		for i := range x.sites {
+		for i := range x.nodes {
 			x.stop(i)
 		}
 	})

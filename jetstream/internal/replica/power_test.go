@@ -23,21 +23,21 @@ func (x *trio) cutPower(rng *rand.Rand, servers ...int) {
 	for n, i := range servers {
 		x.stop(i)
 		x.disks[i] = disks[n]
-		x.copies[i].Remove(x.members[i])
+		x.registries[i].Remove(x.replicas[i])
 	}
 	x.setLost(nil)
 }
 
-// restart starts a server again, whose copy goes on.
+// restart restarts a server and its replica.
 func (x *trio) restart(i int) {
 	x.t.Helper()
 	x.start(i)
-	if found, err := x.members[i].Restart(); err != nil || !found {
-		x.t.Fatalf("the copy of N%d does not go on: %v", i, err)
+	if found, err := x.replicas[i].Restart(); err != nil || !found {
+		x.t.Fatalf("the replica of N%d does not continue: %v", i, err)
 	}
 }
 
-// texts returns the messages of a server's copy.
+// texts returns the messages of a server's replica.
 func (x *trio) texts(i int) (list []string) {
 	var r store.Record
 	for seq := uint64(1); x.brokers[i].stream.Messages.Load(seq, &r) == nil; seq++ {
@@ -54,7 +54,7 @@ func TestServerThatLostPower(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
 			x := startUnsyncedTrio(t)
-			<-time.After(time.Second) // all copies have a vote
+			<-time.After(time.Second) // all replicas have a vote
 			var want []string
 			publish := func(count int) {
 				for range count {
@@ -71,22 +71,22 @@ func TestServerThatLostPower(t *testing.T) {
 				publish(10)
 				x.restart(i)
 				publish(10)
-				<-time.After(20 * time.Second) // all copies are there
-				for i := range x.sites {
+				<-time.After(20 * time.Second) // all replicas have joined
+				for i := range x.nodes {
 					if got := x.texts(i); !slices.Equal(got, want) {
 						t.Fatalf("seed %d: N%d has %d messages, want %d: %q", seed, i, len(got), len(want), got)
 					}
 				}
 			}
-			for i := range x.sites {
+			for i := range x.nodes {
 				x.stop(i)
 			}
 		})
 	}
 }
 
-// When all servers lose power at once, what was acknowledged in the last seconds may be gone. They agree on what is
-// left, and go on.
+// When all servers lose power at once, what was acknowledged in the last seconds may be gone. They agree on
+// what is left, and continue.
 func TestAllServersLosePower(t *testing.T) {
 	from, to := testutil.Seeds(6)
 	for seed := from; seed < to; seed++ {
@@ -111,12 +111,12 @@ func TestAllServersLosePower(t *testing.T) {
 			if len(first) < 31 || first[29] != "old 29" || first[len(first)-1] != "after" {
 				t.Errorf("seed %d: left are %d messages: %q", seed, len(first), first)
 			}
-			for i := range x.sites {
+			for i := range x.nodes {
 				if got := x.texts(i); !slices.Equal(got, first) {
 					t.Errorf("seed %d: N%d has %q, N0 has %q", seed, i, got, first)
 				}
 			}
-			for i := range x.sites {
+			for i := range x.nodes {
 				x.stop(i)
 			}
 		})

@@ -10,7 +10,7 @@ import (
 // proposer is the group as the stream's goroutine uses it.
 type proposer struct{ *Replica }
 
-// Propose implements entry.Proposer.
+// Propose implements stream.Proposer.
 func (p proposer) Propose(entry func(index uint64) []byte) error {
 	return p.runAsLeader(func() error {
 		return p.group.Propose(func(index uint64) []byte {
@@ -21,20 +21,20 @@ func (p proposer) Propose(entry func(index uint64) []byte) error {
 	})
 }
 
-// ReadIndex implements entry.Proposer.
-func (p proposer) ReadIndex() (question uint64) {
+// ReadIndex implements stream.Proposer.
+func (p proposer) ReadIndex() (request uint64) {
 	err := p.runAsLeader(func() (err error) {
-		question, err = p.group.ReadIndex()
+		request, err = p.group.ReadIndex()
 		return err
 	})
 	if err != nil {
 		return math.MaxUint64 // is never confirmed: the stream is about to hear that it follows
 	}
-	return question
+	return request
 }
 
-// runAsLeader runs f on the groups' goroutine, unless the copy has lost the leadership and the
-// stream does not know yet.
+// runAsLeader runs f on the groups' goroutine, unless the replica has lost the leadership and the stream does
+// not know yet.
 func (p proposer) runAsLeader(f func() error) error {
 	err := raft.ErrNotLeader
 	ended := p.opt.Groups.Call(func() {

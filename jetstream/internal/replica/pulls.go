@@ -12,74 +12,74 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// A leader that is killed cannot tell the pulls that wait on it to ask again, so the next one does. For
-// that the leader tells its followers the reply subjects of pulls that have waited a while. It does so
-// beside the log: nothing is written, and a group at rest stays so. What followers know may be out of date,
-// which does no harm: a client that is told in vain pulls once more. [JC-48] [JC-52]
+// A leader that is killed cannot end the pull requests that wait on it, so the next leader does. For that the
+// leader sends its followers the reply subjects of pulls that have waited a while. It does so outside the log:
+// nothing is written, and a quiesced group stays quiesced. What followers know may be stale, which is
+// harmless: a client that is notified needlessly pulls once more. [JC-48] [JC-52]
 
 const (
-	// lookInterval is the time between two looks at pulls that change. Followers hear of a pull that two
-	// looks have seen, so never of those of a busy consumer.
-	lookInterval = 100 * time.Millisecond
-	// lookPerPull is added to it for each pull that they know of, which bounds the traffic.
-	lookPerPull = time.Millisecond
-	// remindInterval is how often they are told the same again: one may have restarted.
+	// scanInterval is the time between two scans while pulls change. Followers hear of a pull that two scans
+	// have seen, so never of those of a busy consumer.
+	scanInterval = 100 * time.Millisecond
+	// scanDelayPerPull is added to it for each pull that they know of, which bounds the traffic.
+	scanDelayPerPull = time.Millisecond
+	// remindInterval is how often an unchanged list is sent again: a follower may have restarted.
 	remindInterval = 5 * time.Second
-	// maxPulls and maxPullBytes bound what they are told for one stream.
+	// maxPulls and maxPullBytes bound the list for one stream.
 	maxPulls     = 4096
 	maxPullBytes = 256 << 10
 )
 
 var leadershipChange = []byte(api.HeaderVersion + " " + api.LeadershipChange + "\r\n\r\n")
 
-// pulls is what a copy has told others, or has heard, of the pulls that wait.
+// pulls holds the waiting pull requests that a replica has reported to others, or has received from its leader.
 type pulls struct {
-	timer   *time.Timer               // begins a look
-	changed atomic.Bool               // since the last look
-	looking atomic.Bool               // the timer runs, or its look does
-	toldAt  atomic.Pointer[time.Time] // nil if the followers know of none
-	told    catchup.Pulls             // owned by whoever has set looking
+	timer    *time.Timer               // starts a scan
+	changed  atomic.Bool               // since the last scan
+	scanning atomic.Bool               // the timer or its scan is running
+	toldAt   atomic.Pointer[time.Time] // nil if the followers know of no pulls
+	told     catchup.Pulls             // owned by the goroutine that has set scanning
 
 	mu    sync.Mutex // guards the field below
 	heard catchup.Pulls
 }
 
-// watchPulls has the stream's consumers report their pulls.
+// watchPulls makes the stream's consumers report changes to their pulls.
 func (rep *Replica) watchPulls() {
-	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.lookAtPulls) })
+	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.scanPulls) })
 	rep.pulls.timer.Stop()
 	rep.machine.WatchPulls(rep.pulls.noteChange)
 }
 
-// noteChange arranges for a look. For a busy consumer it only reads a flag.
+// noteChange schedules a scan. For a busy consumer it only reads a flag.
 func (p *pulls) noteChange() {
 	if !p.changed.Load() {
 		p.changed.Store(true)
-		p.scheduleLook()
+		p.scheduleScan()
 	}
 }
 
-func (p *pulls) scheduleLook() {
-	if !p.looking.Swap(true) {
-		p.timer.Reset(lookInterval + time.Duration(len(p.told.Replies))*lookPerPull)
+func (p *pulls) scheduleScan() {
+	if !p.scanning.Swap(true) {
+		p.timer.Reset(scanInterval + time.Duration(len(p.told.Replies))*scanDelayPerPull)
 	}
 }
 
-// isDue reports whether the followers have not been reminded for long.
+// isDue reports whether the followers are due for a reminder.
 func (p *pulls) isDue() bool {
 	at := p.toldAt.Load()
 	return at != nil && time.Since(*at) >= remindInterval
 }
 
-// remindOfPulls arranges for a look if a reminder is due.
+// remindOfPulls schedules a scan if a reminder is due.
 func (rep *Replica) remindOfPulls() {
 	if rep.pulls.isDue() {
 		rep.pulls.noteChange()
 	}
 }
 
-// lookAtPulls tells the followers which pulls wait, unless they know.
-func (rep *Replica) lookAtPulls() {
+// scanPulls sends the followers the list of waiting pulls, if it has changed or a reminder is due.
+func (rep *Replica) scanPulls() {
 	p := &rep.pulls
 	now, size := catchup.Pulls{Term: p.told.Term}, 0 // a former leader has ended its pulls
 	rep.awaitTurn(func() {
@@ -102,12 +102,12 @@ func (rep *Replica) lookAtPulls() {
 		}
 		rep.askAboutPulls(&now, func([][]byte) {})
 	}
-	if p.looking.Store(false); p.changed.Load() {
-		p.scheduleLook()
+	if p.scanning.Store(false); p.changed.Load() {
+		p.scheduleScan()
 	}
 }
 
-// askAboutPulls asks all other copies that can be reached at once, and calls answered with each answer.
+// askAboutPulls sends q to all reachable replicas concurrently, and calls answered with each response.
 func (rep *Replica) askAboutPulls(q *catchup.Pulls, answered func(replies [][]byte)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
@@ -124,8 +124,8 @@ func (rep *Replica) askAboutPulls(q *catchup.Pulls, answered func(replies [][]by
 	asking.Wait()
 }
 
-// answer notes what a leader tells, and returns what the one before has told if that is asked for.
-func (p *pulls) answer(q *catchup.Pulls) (former [][]byte) {
+// serve records a leader's list of pulls or, for a Collect request, returns that of the previous leader.
+func (p *pulls) serve(q *catchup.Pulls) (former [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -137,11 +137,11 @@ func (p *pulls) answer(q *catchup.Pulls) (former [][]byte) {
 	return former
 }
 
-// endFormerPulls tells the pulls that waited on the leader before to ask again, unless that one has
-// handed over and told them itself. It asks the other copies too, since this one may have restarted.
-// It runs on the stream's goroutine, once the consumers take pulls.
+// endFormerPulls ends the pulls that waited on the previous leader, so that their clients pull again, unless
+// that leader has transferred leadership and ended them itself. It asks the other replicas too, since this one
+// may have restarted. It runs on the stream's goroutine, once the consumers accept pulls.
 func (rep *Replica) endFormerPulls(term uint64) {
-	s, orderly := rep.Stream, rep.gate.isTakingOver()
+	s, orderly := rep.Stream, rep.gate.isSuccessor()
 	ended := make(map[string]bool)
 	end := func(replies [][]byte) {
 		for _, reply := range replies {
@@ -152,7 +152,7 @@ func (rep *Replica) endFormerPulls(term uint64) {
 		}
 	}
 	q := &catchup.Pulls{Term: term, Collect: true}
-	end(rep.pulls.answer(q))
+	end(rep.pulls.serve(q))
 	s.Env.Broker.Go("stream's pulls", func() {
 		rep.askAboutPulls(q, func(replies [][]byte) {
 			if len(replies) > 0 {
@@ -162,7 +162,7 @@ func (rep *Replica) endFormerPulls(term uint64) {
 	})
 }
 
-// hasQuit reports whether the stream is to end.
+// hasQuit reports whether the stream is stopping.
 func (rep *Replica) hasQuit() bool {
 	select {
 	case <-rep.Stream.Quit():

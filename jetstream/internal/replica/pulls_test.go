@@ -13,13 +13,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// withTrio runs a story on three servers that all have their copy, and stops those that are left.
+// withTrio runs story on three servers that all have their replica, and then stops those that still run.
 func withTrio(t *testing.T, story func(t *testing.T, x *trio)) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		defer func() {
-			for i := range x.sites {
-				if x.site(i) != nil {
+			for i := range x.nodes {
+				if x.node(i) != nil {
 					x.stop(i)
 				}
 			}
@@ -29,8 +29,8 @@ func withTrio(t *testing.T, story func(t *testing.T, x *trio)) {
 	})
 }
 
-// watchQuestions sets trio.asked.
-func (x *trio) watchQuestions(f func(server string, q *catchup.Request) bool) { x.asked.Store(&f) }
+// watchRequests sets trio.asked.
+func (x *trio) watchRequests(f func(server string, q *catchup.Request) bool) { x.asked.Store(&f) }
 
 // countEnded counts how often the second and the third server tell a pull of the subject that the leader has
 // changed. What the first one says is not heard, as if it were killed.
@@ -53,12 +53,12 @@ func (x *trio) countEnded(reply string) *atomic.Int64 {
 
 const pullSubject = api.Prefix + api.PullPrefix + "S.PULL"
 
-// Two pulls wait on a leader, and one of them expires. Then the leader is gone: the next one tells the
-// other to ask again, once. It does so too if only the third copy has heard of the pull. [JC-48] [JC-52]
+// Two pulls wait on a leader, and one of them expires. Then the leader is gone: the next one tells the other
+// to ask again, once. It does so too if only the third replica has heard of the pull. [JC-48] [JC-52]
 func TestNextLeaderEndsWaitingPulls(t *testing.T) {
 	for _, deaf := range []string{"nobody", "N1", "N2"} {
 		withTrio(t, func(t *testing.T, x *trio) {
-			x.watchQuestions(func(server string, q *catchup.Request) bool {
+			x.watchRequests(func(server string, q *catchup.Request) bool {
 				return server != deaf || q.Pulls == nil || q.Pulls.Collect
 			})
 			x.addReader("PULL", true)
@@ -80,11 +80,11 @@ func TestFollowersAreRemindedOfPulls(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addReader("PULL", true)
 		waits := x.countEnded("waits")
-		x.watchQuestions(func(string, *catchup.Request) bool { return false })
+		x.watchRequests(func(string, *catchup.Request) bool { return false })
 		x.send(0, pullSubject, "waits", `{"batch":1}`)
 		<-time.After(remindInterval + time.Second)
 		x.asked.Store(nil)
-		x.members[0].Maintain()
+		x.replicas[0].Maintain()
 		<-time.After(time.Second)
 		x.stop(0)
 		if <-time.After(10 * time.Second); waits.Load() != 1 {
@@ -93,14 +93,14 @@ func TestFollowersAreRemindedOfPulls(t *testing.T) {
 	})
 }
 
-// A leader that hands over ends its pulls itself, and its successor does not do so again. [JC-52]
+// A leader that transfers leadership ends its pulls itself, and its successor does not do so again. [JC-52]
 func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addReader("PULL", true)
 		waits := x.countEnded("waits")
 		x.send(0, pullSubject, "waits", `{"batch":1}`)
 		<-time.After(time.Second)
-		if err := x.members[0].TransferLeadership("N1"); err != nil {
+		if err := x.replicas[0].TransferLeadership("N1"); err != nil {
 			t.Fatal(err)
 		}
 		if <-time.After(10 * time.Second); waits.Load() != 0 {
@@ -114,7 +114,7 @@ func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
 func TestPullsCostLittle(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		var most atomic.Int64
-		x.watchQuestions(func(_ string, q *catchup.Request) bool {
+		x.watchRequests(func(_ string, q *catchup.Request) bool {
 			if q.Pulls != nil {
 				most.Store(int64(len(q.Pulls.Replies)))
 			}
@@ -124,19 +124,19 @@ func TestPullsCostLittle(t *testing.T) {
 			x.addReader(fmt.Sprint("C", c), true)
 		}
 		for n := range 100 {
-			x.send(0, api.Prefix+api.PullPrefix+"S.C0", fmt.Sprint("soon.", n), fmt.Sprintf(`{"expires":%d}`, lookInterval/2))
-			if <-time.After(lookInterval / 4); most.Load() != 0 {
+			x.send(0, api.Prefix+api.PullPrefix+"S.C0", fmt.Sprint("soon.", n), fmt.Sprintf(`{"expires":%d}`, scanInterval/2))
+			if <-time.After(scanInterval / 4); most.Load() != 0 {
 				t.Fatal("followers hear of pulls that hardly wait")
 			}
 		}
 		<-time.After(time.Second)
-		before := x.members[0].Applied()
+		before := x.replicas[0].Applied()
 		for n := range 5000 {
 			x.send(0, fmt.Sprint(api.Prefix, api.PullPrefix, "S.C", n%10), fmt.Sprint("waits.", n), "")
 			synctest.Wait()
 		}
-		if <-time.After(time.Second); most.Load() != maxPulls || x.members[0].Applied() != before {
-			t.Errorf("followers hear of %d pulls, and the log goes from %d to %d", most.Load(), before, x.members[0].Applied())
+		if <-time.After(time.Second); most.Load() != maxPulls || x.replicas[0].Applied() != before {
+			t.Errorf("followers hear of %d pulls, and the log goes from %d to %d", most.Load(), before, x.replicas[0].Applied())
 		}
 	})
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// Registry holds this server's copies of replicated streams. Any goroutine may use it.
+// Registry holds this server's replicas of replicated streams. Any goroutine may use it.
 type Registry struct {
-	// Urgent reports whether logs have to be cut soon, because a disk is full. It may be nil, and is set
+	// Urgent reports whether logs have to be compacted soon, because a disk is full. It may be nil, and is set
 	// before SaveAll.
 	Urgent func() bool
 
-	// unsaved is about the sum of Member.unsaved, which takes too long to add up four times a second.
-	// SaveAll corrects it.
+	// unsaved is about the sum of Replica.unsaved, which takes too long to add up four times a second. SaveAll
+	// corrects it.
 	unsaved atomic.Int64
 
 	saving   sync.Mutex // held while replicas are saved; guards erasures
@@ -29,7 +29,7 @@ type Registry struct {
 	byStream map[*stream.Stream]*Replica
 }
 
-// Add adds a copy.
+// Add adds a replica.
 func (r *Registry) Add(rep *Replica) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,7 +40,7 @@ func (r *Registry) Add(rep *Replica) {
 	rep.registry.Store(r)
 }
 
-// Remove removes a copy.
+// Remove removes a replica.
 func (r *Registry) Remove(rep *Replica) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -50,28 +50,28 @@ func (r *Registry) Remove(rep *Replica) {
 	delete(r.byStream, rep.Stream)
 }
 
-// OfStream returns the Member of a stream, nil if the stream is not replicated.
+// OfStream returns the Replica of a stream, nil if the stream is not replicated.
 func (r *Registry) OfStream(s *stream.Stream) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byStream[s]
 }
 
-// OfGroup returns the copy that belongs to a group, nil if there is none.
+// OfGroup returns the replica that belongs to a group, nil if there is none.
 func (r *Registry) OfGroup(group string) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byGroup[group]
 }
 
-// All returns all copies, in no order.
+// All returns all replicas, in no order.
 func (r *Registry) All() []*Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.byStream))
 }
 
-// Count returns how many copies there are.
+// Count returns how many replicas there are.
 func (r *Registry) Count() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,7 +88,7 @@ func (r *Registry) CountLed() (n int) {
 	return n
 }
 
-// transferTimeout is how long a server that shuts down waits for others to take over its streams.
+// transferTimeout is how long a server that shuts down waits for its leadership transfers.
 const transferTimeout = 2 * time.Second
 
 // TransferLeadership prepares a shutdown: it transfers the leadership of all streams to other servers, and
@@ -106,5 +106,5 @@ func (r *Registry) TransferLeadership() {
 	}
 }
 
-// isNeeded reports whether this copy leads, or has publishes to pass on to its successor.
+// isNeeded reports whether this replica leads, or has publishes to forward to its successor.
 func (rep *Replica) isNeeded() bool { return rep.Leadership().Leads || rep.givers.Load() > 0 }

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// repairFromPeers sets the store up to fetch messages that are damaged on disk from other copies.
+// repairFromPeers sets the store up to fetch messages that are damaged on disk from other replicas.
 func (rep *Replica) repairFromPeers() {
 	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, Ask: rep.opt.Ask}
 	rep.Stream.FileStore().HealFrom(func(seq uint64, into *store.Record) error {
@@ -19,7 +19,7 @@ func (rep *Replica) repairFromPeers() {
 	})
 }
 
-// otherServers returns the other servers that have a complete copy.
+// otherServers returns the other servers that have a complete replica.
 func (rep *Replica) otherServers() (list []string, err error) {
 	err = rep.runOnGroups(func() error {
 		if rep.group == nil {
@@ -44,7 +44,7 @@ func (rep *Replica) reportFetched() {
 	}
 }
 
-// PeerMethod names the call that AskPeers makes.
+// PeerMethod is the RPC method of the requests that AskPeers sends.
 const PeerMethod = "message"
 
 // AskPeers returns an Options.Ask for the servers that are present.
@@ -54,18 +54,18 @@ func AskPeers(ep *rpc.Endpoint, isPresent func(server string) bool) func(string,
 	}
 }
 
-// ServePeer answers a PeerMethod.
+// ServePeer handles a PeerMethod request.
 func (r *Registry) ServePeer(c *rpc.Request) (any, *api.Error) {
 	var q catchup.Request
 	if err := c.Read(&q); err != nil {
 		return nil, err
 	}
-	return r.Answer(&q), nil
+	return r.serveRequest(&q), nil
 }
 
-// Answer answers another server's question: with a message that is damaged there, with the
-// result of a comparison, or about a change of leader.
-func (r *Registry) Answer(q *catchup.Request) *catchup.Response {
+// serveRequest handles another server's request: for a message that is damaged there, for the result of a
+// comparison, or about a change of leader.
+func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 	rep := r.OfGroup(q.Group)
 	if rep != nil && (q.Compared > 0 || q.Wrong) {
 		return rep.serveComparison(q)
@@ -74,7 +74,7 @@ func (r *Registry) Answer(q *catchup.Request) *catchup.Response {
 		return &catchup.Response{Accepted: rep.serveForwarding(q.Relay)}
 	}
 	if rep != nil && q.Pulls != nil {
-		return &catchup.Response{Replies: rep.pulls.answer(q.Pulls)}
+		return &catchup.Response{Replies: rep.pulls.serve(q.Pulls)}
 	}
 	if rep != nil {
 		return catchup.Serve(rep.Stream.FileStore(), q)

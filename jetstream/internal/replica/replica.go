@@ -1,4 +1,4 @@
-// Package member joins a stream that has a goroutine of its own to the group of its copies
+// Package replica connects a stream on this server, which has its own goroutine, to its Raft group
 // (jetstream/internal/raft).
 package replica
 
@@ -29,67 +29,67 @@ type Groups interface {
 	Notify(l raft.Listener)
 }
 
-// Options are what a member needs. All but HasSpace and IsFull are required.
+// Options configure a Replica. All but HasSpace and IsFull are required.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
 	Groups Groups
-	// Ask asks the copy on another server for a message.
+	// Ask sends a request to the replica on another server.
 	Ask func(server string, q *catchup.Request, a *catchup.Response) error
-	// CanCompare reports whether the other servers support comparing copies.
+	// CanCompare reports whether the other servers support comparing replicas.
 	CanCompare func() bool
 	// Led is called when this server begins to lead the stream, on the stream's goroutine.
 	Led func()
 	// Ended is called when this server does not belong to the group any more. It must not wait for
 	// anything.
 	Ended func()
-	// HasSpace reports whether this server's disk takes messages of some bytes, and IsFull whether another
-	// server's is known to be full.
+	// HasSpace reports whether this server's disk has space for size bytes of messages, and IsFull whether
+	// another server's disk is known to be full.
 	HasSpace func(size int) bool
 	IsFull   func(server string) bool
 }
 
-// Replica is a copy of a stream as a machine of its group. The methods of quorum.Machine are called
-// on the groups' goroutine. It never waits for the stream's goroutine, because the stream waits for
-// it when proposing a turn's changes. Any goroutine may call the other methods.
+// Replica connects a stream on this server to its Raft group. The methods of raft.StateMachine are called on
+// the groups' goroutine. That goroutine never waits for the stream's, because the stream waits for it when
+// proposing a turn's changes. Any goroutine may call the other methods.
 type Replica struct {
 	Stream *stream.Stream
 
 	opt     Options
-	elected chan struct{} // has an element once this copy has been elected
+	elected chan struct{} // signaled once this replica has been elected
 	machine *stream.StateMachine
 	state   atomic.Pointer[Leadership]
 	held    atomic.Bool // it leads, and the stream does not know yet
 	ended   atomic.Bool
-	// leftOut is set along with ended if the others have gone on without this copy.
+	// leftOut is set along with ended if the group was rescued without this replica.
 	leftOut atomic.Bool
-	// failed is when the copy failed, nil if it has not.
+	// failed is when the replica failed, nil if it has not.
 	failed atomic.Pointer[time.Time]
-	// servesDirect is set while the copy answers direct gets, or leads.
+	// servesDirect is set while the replica answers direct gets, or leads.
 	servesDirect atomic.Bool
-	// unsaved counts the bytes of entries and states since the copy was last saved. It starts at 1.
+	// unsaved counts the bytes of entries and snapshots since the replica was last saved. It starts at 1.
 	unsaved atomic.Int64
-	// registry is nil until the copy is added to one.
+	// registry is nil until the replica is added to one.
 	registry atomic.Pointer[Registry]
-	// saved is the index up to which the copy is on disk.
+	// saved is the index up to which the replica is on disk.
 	saved atomic.Uint64
-	// fetched counts the reads that other copies have answered since the last log line about them.
+	// fetched counts the reads that other replicas have answered since the last log line about them.
 	fetched atomic.Int64
 
 	told  atomic.Pointer[[]string]  // see Wanted
 	alone atomic.Pointer[time.Time] // see AloneFor
 
-	// differs is how the copy differed from its leader's when they were compared last, nil if it did not;
+	// differs is how the replica differed from its leader's when they were compared last, nil if it did not;
 	// wrong is set if it must be replaced.
 	differs atomic.Pointer[difference]
 	wrong   atomic.Bool
 
 	// Owned by the goroutine of the groups.
-	group    *raft.Group        // nil until there is one
-	term     uint64             // in which this copy leads, 0 if it follows
-	wanted   []string           // servers that shall have a copy
-	err      error              // why it cannot go on
-	answers  map[string]*answer // by question
+	group    *raft.Group              // nil until there is one
+	term     uint64                   // in which this replica leads, 0 if it follows
+	wanted   []string                 // servers that should have a replica
+	err      error                    // why the replica has failed
+	results  map[string]*streamResult // by requestKey
 	stall    stall
 	survived bool // ContinueAlone was the first rescue of the group
 	left     bool // see Leave
@@ -100,31 +100,43 @@ type Replica struct {
 	gate  gate
 	// follows is set once the stream has heard of a leader, so it has a goroutine.
 	follows atomic.Bool
-	// forwarding has an element while this copy hands over, or takes over.
+	// forwarding is a semaphore, held during a leadership transfer from or to this replica.
 	forwarding   chan struct{}
 	givers       atomic.Int32 // calls of giveLead that have not ended
-	transferring atomic.Bool  // one of them is for Resign
+	transferring atomic.Bool  // one of them is for PrepareTransferTo
 
 	lost time.Time // when ShouldReportLost last returned true; owned by its caller
 }
 
-// Leadership is who leads the stream, as this copy knows.
+// The group finds the optional interfaces by type assertion, so a renamed method would go unnoticed without
+// these.
+var (
+	_ raft.StateMachine  = (*Replica)(nil)
+	_ raft.Recaller      = (*Replica)(nil)
+	_ raft.Transferrer   = (*Replica)(nil)
+	_ raft.ReadIndexer   = (*Replica)(nil)
+	_ raft.Reader        = (*Replica)(nil)
+	_ raft.UnsyncedAcker = (*Replica)(nil)
+	_ raft.Limiter       = (*Replica)(nil)
+)
+
+// Leadership is who leads the stream, as this replica knows.
 type Leadership struct {
 	Leader string    // "" if that is not known
 	Leads  bool      // this server leads, and serves the stream
 	Since  time.Time // when this state began
 }
 
-// answer is the result of a request that the group has passed to the stream.
-type answer struct {
+// streamResult is the result of a request that the group has passed to the stream.
+type streamResult struct {
 	data []byte
 	err  error
 	done bool
 }
 
-// New makes an open stream, which has not been started, a copy of its group.
+// New makes an open stream, which has not been started, a replica of its group.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
-	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), forwarding: make(chan struct{}, 1), answers: make(map[string]*answer)}
+	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), forwarding: make(chan struct{}, 1), results: make(map[string]*streamResult)}
 	rep.state.Store(&Leadership{Since: time.Now().UTC()})
 	rep.unsaved.Store(1)
 	rep.repairFromPeers()
@@ -140,7 +152,7 @@ func (rep *Replica) Group() string { return rep.opt.Group }
 // Leadership returns who leads the stream.
 func (rep *Replica) Leadership() *Leadership { return rep.state.Load() }
 
-// Bootstrap begins the group, with this copy alone.
+// Bootstrap creates the group, with this replica as its only member.
 func (rep *Replica) Bootstrap() error {
 	return rep.runOnGroups(func() (err error) {
 		rep.group, err = rep.opt.Groups.Host().Bootstrap(rep.opt.Group, rep)
@@ -154,7 +166,7 @@ func (rep *Replica) Bootstrap() error {
 func (rep *Replica) Restart() (found bool, err error) {
 	err = rep.runOnGroups(func() (err error) {
 		h := rep.opt.Groups.Host()
-		rep.group = h.Group(rep.opt.Group) // whose leader may have taken this copy in meanwhile
+		rep.group = h.Group(rep.opt.Group) // its leader may have added this replica meanwhile
 		if found = rep.group != nil || slices.Contains(h.Saved(), rep.opt.Group); found && rep.group == nil {
 			rep.group, err = h.Restart(rep.opt.Group, rep)
 		}
@@ -171,8 +183,7 @@ func (rep *Replica) runOnGroups(f func() error) error {
 	return cmp.Or(ended, err)
 }
 
-// FindGroup looks up the member's group, which has just added it. It must be called on the groups'
-// goroutine.
+// FindGroup looks up the replica's group, which has just added it. It must be called on the groups' goroutine.
 func (rep *Replica) FindGroup() {
 	if rep.group == nil {
 		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
@@ -181,7 +192,7 @@ func (rep *Replica) FindGroup() {
 	}
 }
 
-// Want sets which servers shall have a copy.
+// Want sets which servers should have a replica.
 func (rep *Replica) Want(servers []string) {
 	rep.told.Store(&servers)
 	rep.opt.Groups.Enqueue(func() {
@@ -198,7 +209,7 @@ func (rep *Replica) Wanted() []string {
 	return nil
 }
 
-// AloneFor returns for how long its callers have found no other members. others is the result of Copies.
+// AloneFor returns for how long its callers have found no other members. others is the result of Progress.
 func (rep *Replica) AloneFor(others []raft.Progress) time.Duration {
 	since := rep.alone.Load()
 	switch {
@@ -221,19 +232,18 @@ func (rep *Replica) passWanted() {
 // Ended reports whether this server does not belong to the group any more.
 func (rep *Replica) Ended() bool { return rep.ended.Load() }
 
-// LeftOut reports whether the group has ended here because the others have gone on without this
-// copy. The copy may differ from theirs: it must be kept, but not used.
+// LeftOut reports whether the group has ended here because it was rescued without this replica. The replica
+// may differ from the others: it must be kept, but not used.
 func (rep *Replica) LeftOut() bool { return rep.leftOut.Load() }
 
-// RejoinEmpty abandons this server's former member, so that the group can add a new, empty copy.
+// RejoinEmpty abandons this server's former member, so that the group can add a new, empty replica.
 func (rep *Replica) RejoinEmpty() error {
 	return rep.runOnGroups(func() error { return rep.opt.Groups.Host().AbandonMember(rep.opt.Group) })
 }
 
-// AwaitLeader waits up to patience for this server to lead and serve the stream, and reports
-// whether it does.
-func (rep *Replica) AwaitLeader(patience time.Duration) bool {
-	deadline := time.Now().Add(patience)
+// AwaitLeader waits up to timeout for this server to lead and serve the stream, and reports whether it does.
+func (rep *Replica) AwaitLeader(timeout time.Duration) bool {
+	deadline := time.Now().Add(timeout)
 	for !rep.Leadership().Leads && time.Now().Before(deadline) {
 		rep.ServeHeld()
 		<-time.After(raft.TickInterval / 20)
@@ -241,13 +251,13 @@ func (rep *Replica) AwaitLeader(patience time.Duration) bool {
 	return rep.Leadership().Leads
 }
 
-// AwaitBootstrapped is AwaitLeader for a group that Found has begun: it returns when the group is on
+// AwaitBootstrapped is AwaitLeader for a group that Bootstrap has created: it returns when the group is on
 // disk, and does not wait for other servers.
-func (rep *Replica) AwaitBootstrapped(patience time.Duration) bool {
+func (rep *Replica) AwaitBootstrapped(timeout time.Duration) bool {
 	select {
 	case <-rep.elected:
 		return true
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		return false
 	}
 }
@@ -263,8 +273,8 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 	return list
 }
 
-// Leave rolls back what was not agreed on, and closes the group on this server. If forget is set,
-// the group is gone everywhere and is removed from the journal.
+// Leave rolls back what was not committed, and closes the group on this server. If forget is set, the group is
+// gone everywhere and is removed from the journal.
 func (rep *Replica) Leave(forget bool) error {
 	return rep.runOnGroups(func() error {
 		rep.opt.Ended, rep.left = func() {}, true
@@ -277,10 +287,10 @@ func (rep *Replica) Leave(forget bool) error {
 	})
 }
 
-// HasLeft reports whether Leave has run. It is for the goroutine of the groups.
+// HasLeft reports whether Leave has run. It must be called on the groups' goroutine.
 func (rep *Replica) HasLeft() bool { return rep.left }
 
-// NumFollowing returns how many consumers the copy has while another server leads, 0 for a nil Member.
+// NumFollowing returns how many consumers the replica has while another server leads, 0 for a nil Replica.
 func (rep *Replica) NumFollowing() int { return len(rep.ListFollowing()) }
 
 // ListFollowing returns the names of those consumers.
@@ -291,14 +301,14 @@ func (rep *Replica) ListFollowing() []string {
 	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.OfAnotherStream)
 }
 
-// Compare asks the other copies to compare themselves with this one, if it leads.
+// Compare asks the other replicas to compare themselves with this one, if it leads.
 func (rep *Replica) Compare() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
 		rep.Stream.RunBetweenTurns(false, rep.machine.Compare)
 	}
 }
 
-// closeFailed closes the group on this server, because the copy cannot go on: Failed says so.
+// closeFailed closes the group on this server after a failure of the replica, which Failed then reports.
 func (rep *Replica) closeFailed(err error) {
 	if rep.err == nil {
 		rep.err = err
@@ -309,11 +319,11 @@ func (rep *Replica) closeFailed(err error) {
 	}
 }
 
-// Failed returns when the copy failed, nil if it has not. A failed copy has to be reopened.
+// Failed returns when the replica failed, nil if it has not. A failed replica has to be reopened.
 func (rep *Replica) Failed() *time.Time { return rep.failed.Load() }
 
-// runInTurn runs f between the stream's turns. If quick is set, f may run on the goroutine that
-// runs the groups. It reports whether the stream had room for f.
+// runInTurn runs f between the stream's turns. If quick is set, f may run on the goroutine that runs the
+// groups. It reports whether f fitted into the stream's queue.
 func (rep *Replica) runInTurn(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
@@ -331,50 +341,51 @@ func (rep *Replica) runInTurn(quick bool, f func() error) bool {
 
 var errOverrun = errors.New("the stream does not keep up with its group")
 
-// Applied implements quorum.Machine.
+// Applied implements raft.StateMachine.
 func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
 
 // quickBytes is the size up to which an entry counts as quick to apply.
 const quickBytes = 16 << 10
 
-// Apply implements quorum.Machine.
+// Apply implements raft.StateMachine.
 func (rep *Replica) Apply(index uint64, text []byte) error {
 	rep.noteUnsaved(len(text))
 	if !rep.runInTurn(len(text) <= quickBytes, func() error { return rep.noteDifference(rep.machine.Apply(index, text)) }) {
-		return errOverrun // at once, or the next entry might find room
+		return errOverrun // fail at once, or the next entry might be queued after a gap
 	}
 	rep.serveDirect() // the leader may be gone before Maintain runs
 	return rep.err
 }
 
-// Recall implements quorum.Recaller.
+// Recall implements raft.Recaller.
 func (rep *Replica) Recall(_ uint64, text []byte) error {
 	rep.runInTurn(false, func() error { return rep.machine.Recall(text) })
 	return rep.err
 }
 
-// Committed implements quorum.Machine.
+// Committed implements raft.StateMachine.
 func (rep *Replica) Committed(index uint64) error {
 	rep.runInTurn(true, func() error { return rep.machine.Committed(index) })
 	return rep.err
 }
 
-// ReadIndexConfirmed implements quorum.Confirmer.
-func (rep *Replica) ReadIndexConfirmed(question uint64) {
+// ReadIndexConfirmed implements raft.ReadIndexer.
+func (rep *Replica) ReadIndexConfirmed(request uint64) {
 	rep.runInTurn(true, func() error {
-		rep.machine.ReadIndexConfirmed(question)
+		rep.machine.ReadIndexConfirmed(request)
 		return nil
 	})
 }
 
-// AcksBeforeSync implements quorum.Forgiver: with a sync_interval acknowledgements do not wait for the disk.
+// AcksBeforeSync implements raft.UnsyncedAcker: with a sync_interval acknowledgements do not wait for the
+// disk.
 func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
 
-// IsRead implements quorum.Reader: copies answer direct gets, where those are allowed.
+// IsRead implements raft.Reader: replicas answer direct gets, where those are allowed.
 func (rep *Replica) IsRead() bool { return rep.Stream.Config().AllowDirect }
 
-// Lead implements quorum.Machine. A stream that is being made serves when a majority of its
-// copies is there: nothing is acknowledged that only one server has.
+// Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that
+// nothing is acknowledged that only one server has.
 func (rep *Replica) Lead(term uint64) {
 	rep.term = term
 	select {
@@ -386,14 +397,14 @@ func (rep *Replica) Lead(term uint64) {
 	rep.serveHeld()
 }
 
-// HasAll reports whether this copy has everything that was agreed on, at least up to the sequence
-// last. It returns false for a nil Member.
+// HasAll reports whether this replica has everything that was committed, at least up to the sequence last. It
+// returns false for a nil Replica.
 func (rep *Replica) HasAll(last uint64) bool {
 	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= last
 }
 
-// Maintain does a copy's periodic work: it starts serving as soon as it may, logs damage, and has
-// the copy replaced if it differs from the others. One goroutine calls it.
+// Maintain does a replica's periodic work: it starts serving as soon as it may, logs damage, and has the
+// replica replaced if it differs from the others. One goroutine calls it.
 func (rep *Replica) Maintain() {
 	rep.ServeHeld()
 	rep.reportFetched()
@@ -403,7 +414,7 @@ func (rep *Replica) Maintain() {
 	rep.askIfRemoved()
 }
 
-// serveDirect lets a copy that is current start answering direct gets.
+// serveDirect lets a replica that is current start answering direct gets.
 func (rep *Replica) serveDirect() {
 	if !rep.servesDirect.Load() {
 		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(false) })
@@ -452,25 +463,25 @@ func (rep *Replica) serveHeld() {
 	})
 }
 
-// isIncomplete reports whether a stream that never had a message has no second copy yet. One that was
-// rescued need not have one.
+// isIncomplete reports whether a stream that never had a message still lacks its second replica. A rescued
+// stream needs none.
 func (rep *Replica) isIncomplete() bool {
-	voters, founder := 0, false
+	voters, bootstrapped := 0, false
 	for _, x := range rep.group.Members() {
 		if x.Role&raft.Voter != 0 {
 			voters++
-			founder = x.ID == raft.BootstrapID
+			bootstrapped = x.ID == raft.BootstrapID
 		}
 	}
 	c := rep.Stream.Config()
-	return voters == 1 && founder && c.Replicas > 1 && rep.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
+	return voters == 1 && bootstrapped && c.Replicas > 1 && rep.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
 }
 
-// Follow implements quorum.Machine.
+// Follow implements raft.StateMachine.
 func (rep *Replica) Follow(leader string) {
 	if rep.term != 0 {
 		rep.servesDirect.Store(false)
-		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) }) // nobody may be left to say that it is current
+		rep.opt.Groups.Enqueue(func() { rep.beginServingDirect(true) }) // there may be no leader to confirm it as current
 	}
 	rep.term = 0
 	rep.held.Store(false)
@@ -486,7 +497,7 @@ func (rep *Replica) Follow(leader string) {
 	})
 }
 
-// End implements quorum.Machine.
+// End implements raft.StateMachine.
 func (rep *Replica) End(err error) {
 	rep.Follow("")
 	rep.group = nil
@@ -506,17 +517,17 @@ func (rep *Replica) End(err error) {
 	rep.closeFailed(err)
 }
 
-// Snapshot implements quorum.Machine.
+// Snapshot implements raft.StateMachine.
 func (rep *Replica) Snapshot(index uint64, ask []byte) ([]byte, error) {
-	if ask != nil && len(ask) == 0 && rep.answers[requestKey("state", index, nil)] == nil {
-		return nil, errGone // another copy has got it, and the stream has gone on
+	if ask != nil && len(ask) == 0 && rep.results[requestKey("state", index, nil)] == nil {
+		return nil, errGone // another replica took the result, and the stream has changed since
 	}
 	return rep.askStream("state", index, ask, func() ([]byte, error) { return rep.machine.Snapshot(index, ask) })
 }
 
 var errGone = errors.New("the state of the stream as of that change is not there any more")
 
-// InstallSnapshot implements quorum.Machine.
+// InstallSnapshot implements raft.StateMachine.
 func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	rep.servesDirect.Store(false)
 	rep.noteUnsaved(len(part))
@@ -525,25 +536,25 @@ func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]by
 
 var requestSeed = maphash.MakeSeed()
 
-// requestKey returns the key of a request in Member.answers. about may be a whole part of a state, so
-// the key has only its hash.
+// requestKey returns the key of a request in Replica.results. about may be a whole part of a snapshot, so the
+// key has only its hash.
 func requestKey(what string, index uint64, about []byte) string {
 	return fmt.Sprintf("%s %d %x", what, index, maphash.Bytes(requestSeed, about))
 }
 
-// askStream runs find on the stream's goroutine and returns quorum.ErrLater. The result is returned
-// when the group repeats the call.
+// askStream runs find on the stream's goroutine and returns raft.ErrLater. The result is returned when the
+// group repeats the call.
 func (rep *Replica) askStream(what string, index uint64, about []byte, find func() ([]byte, error)) ([]byte, error) {
 	key := requestKey(what, index, about)
-	if a := rep.answers[key]; a != nil {
+	if a := rep.results[key]; a != nil {
 		if !a.done {
 			return nil, raft.ErrLater
 		}
-		delete(rep.answers, key)
+		delete(rep.results, key)
 		return a.data, a.err
 	}
-	a := new(answer)
-	rep.answers[key] = a
+	a := new(streamResult)
+	rep.results[key] = a
 	rep.runInTurn(false, func() error {
 		data, err := find()
 		rep.opt.Groups.Enqueue(func() {

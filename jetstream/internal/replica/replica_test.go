@@ -40,7 +40,7 @@ type broker struct {
 	stream  *stream.Stream
 }
 
-// host has room for everything.
+// host has space for everything.
 type host struct{}
 
 func (host) AddUsage(*api.StreamConfig, int64)           {}
@@ -75,19 +75,19 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, answers chan<- 
 	return b
 }
 
-// trio is three servers with all their goroutines, and a stream that has a copy on each.
+// trio is three servers with all their goroutines, and a stream that has a replica on each.
 type trio struct {
-	t         *testing.T
-	brokers   [3]*broker
-	members   [3]*Replica
-	disks     [3]*vfs.Mem
-	logs      [3]*testutil.Log
-	copies    [3]Registry
-	answers   chan string  // to publishers
-	old       atomic.Bool  // there are servers that know nothing of comparing
-	silent    atomic.Bool  // copies do not answer each other's questions
-	published atomic.Int64 // calls of publish
-	// asked sees each question to another copy, and reports whether that gets and understands it.
+	t          *testing.T
+	brokers    [3]*broker
+	replicas   [3]*Replica
+	disks      [3]*vfs.Mem
+	logs       [3]*testutil.Log
+	registries [3]Registry
+	answers    chan string  // to publishers
+	old        atomic.Bool  // some servers do not support comparisons
+	silent     atomic.Bool  // replicas do not answer each other's requests
+	published  atomic.Int64 // calls of publish
+	// asked sees each request to another replica, and reports whether it is delivered and understood.
 	asked atomic.Pointer[func(server string, q *catchup.Request) bool]
 
 	firstSeq   uint64
@@ -95,14 +95,14 @@ type trio struct {
 	unsynced   bool  // acknowledgements do not wait for the disk
 
 	mu    sync.Mutex // guards the fields below
-	sites [3]*cluster.Node
+	nodes [3]*cluster.Node
 	lost  func(to string) bool // whether what is sent to a server is lost, nil for never
 }
 
-func (x *trio) site(i int) *cluster.Node {
+func (x *trio) node(i int) *cluster.Node {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.sites[i]
+	return x.nodes[i]
 }
 
 func (x *trio) setLost(lost func(to string) bool) {
@@ -117,7 +117,7 @@ func (x *trio) loses(to string) bool {
 	return x.lost != nil && x.lost(to)
 }
 
-// start starts a server with its copy.
+// start starts a server with its replica.
 func (x *trio) start(i int) {
 	x.t.Helper()
 	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3, FirstSeq: x.firstSeq, MaxMsgsPerSubject: x.perSubject}
@@ -131,31 +131,31 @@ func (x *trio) start(i int) {
 	b := newBroker(x.t, disk, cfg, x.answers)
 	log := new(testutil.Log)
 	b.stream.Env.Log, x.logs[i] = log, log
-	site, err := cluster.Open(cluster.Options{
+	node, err := cluster.Open(cluster.Options{
 		Server: fmt.Sprint("N", i), Size: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
 		Place: func() cluster.Place { return cluster.Place{} }, Committed: func(meta.Key, *meta.Record) {},
 		Send: func(to string, m []byte) {
-			if o := x.site(int(to[1] - '0')); o != nil && !x.loses(to) {
+			if o := x.node(int(to[1] - '0')); o != nil && !x.loses(to) {
 				_ = o.Receive(slices.Clone(m), false) // the groups survive what is lost
 			}
 		},
 		Tell: func(m []byte) {
-			for k := range x.sites {
-				if o := x.site(k); o != nil && k != i {
+			for k := range x.nodes {
+				if o := x.node(k); o != nil && k != i {
 					_ = o.NotePeer(m)
 				}
 			}
 		},
 		Join: func(string) raft.StateMachine {
-			x.site(i).Enqueue(x.members[i].FindGroup)
-			return x.members[i]
+			x.node(i).Enqueue(x.replicas[i].FindGroup)
+			return x.replicas[i]
 		},
 	})
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	member, err := New(b.stream, Options{
-		Server: fmt.Sprint("N", i), Group: groupName, Groups: site, Led: func() {}, Ended: func() {},
+	rep, err := New(b.stream, Options{
+		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, Led: func() {}, Ended: func() {},
 		CanCompare: func() bool { return !x.old.Load() },
 		Ask: func(server string, q *catchup.Request, a *catchup.Response) error {
 			if x.silent.Load() {
@@ -164,28 +164,28 @@ func (x *trio) start(i int) {
 			if f := x.asked.Load(); f != nil && !(*f)(server, q) {
 				return nil
 			}
-			*a = *x.copies[server[1]-'0'].Answer(q)
+			*a = *x.registries[server[1]-'0'].serveRequest(q)
 			return nil
 		},
 	})
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	x.copies[i].Add(member)
+	x.registries[i].Add(rep)
 	b.stream.Start()
-	x.brokers[i], x.members[i] = b, member
+	x.brokers[i], x.replicas[i] = b, rep
 	x.mu.Lock()
-	x.sites[i] = site
+	x.nodes[i] = node
 	x.mu.Unlock()
 }
 
 // stop ends a server.
 func (x *trio) stop(i int) {
-	site := x.site(i)
+	node := x.node(i)
 	x.mu.Lock()
-	x.sites[i] = nil
+	x.nodes[i] = nil
 	x.mu.Unlock()
-	if err := site.Close(); err != nil {
+	if err := node.Close(); err != nil {
 		x.t.Error(err)
 	}
 	b := x.brokers[i]
@@ -216,7 +216,7 @@ func (x *trio) publish(text string) (seq uint64) {
 	}
 	for range 100 {
 		for i, b := range x.brokers {
-			if x.site(i) == nil {
+			if x.node(i) == nil {
 				continue
 			}
 			header := fmt.Sprintf("%s\r\nNats-Msg-Id: %s\r\n\r\n", api.HeaderVersion, text)
@@ -240,7 +240,7 @@ func (x *trio) publish(text string) (seq uint64) {
 	return 0
 }
 
-// startTrio starts three servers, the first of which leads a stream that all are to have.
+// startTrio starts three servers, the first of which leads a stream that is assigned to all.
 func startTrio(t *testing.T) *trio {
 	return (&trio{t: t, answers: make(chan string, 100)}).begin()
 }
@@ -252,37 +252,37 @@ func startUnsyncedTrio(t *testing.T) *trio {
 
 func (x *trio) begin() *trio {
 	t := x.t
-	for i := range x.sites {
+	for i := range x.nodes {
 		x.start(i)
 	}
-	if err := x.members[0].Bootstrap(); err != nil {
+	if err := x.replicas[0].Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	x.members[0].Want([]string{"N0", "N1", "N2"})
-	if !x.members[0].AwaitLeader(10 * time.Second) {
+	x.replicas[0].Want([]string{"N0", "N1", "N2"})
+	if !x.replicas[0].AwaitLeader(10 * time.Second) {
 		t.Fatal("the first server does not lead")
 	}
 	return x
 }
 
-// A stream on three servers goes on when the one that leads it ends, and has all that was
-// acknowledged before. [JC-43] [JC-44]
+// A stream on three servers continues when the one that leads it ends, and has all that was acknowledged
+// before. [JC-43] [JC-44]
 func TestStreamOutlivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		<-time.After(time.Second)
-		if found, err := x.members[1].Restart(); err != nil || !found { // the leader has been faster
-			t.Errorf("a copy that was taken in already does not go on: %t, %v", found, err)
+		if found, err := x.replicas[1].Restart(); err != nil || !found { // the leader has been faster
+			t.Errorf("a replica that was already added does not continue: %t, %v", found, err)
 		}
-		if n := len(x.members[0].Progress()); n < 1 {
-			t.Errorf("it serves with %d other copies", n)
+		if n := len(x.replicas[0].Progress()); n < 1 {
+			t.Errorf("it serves with %d other replicas", n)
 		}
 		for n := range 50 {
 			if seq := x.publish(fmt.Sprint("text ", n)); seq != uint64(n+1) {
 				t.Fatalf("text %d is message %d", n, seq)
 			}
 		}
-		<-time.After(10 * time.Second) // all copies are there
+		<-time.After(10 * time.Second) // all replicas have joined
 		x.stop(0)
 		for n := 50; n < 100; n++ {
 			if seq := x.publish(fmt.Sprint("text ", n)); seq != uint64(n+1) {
@@ -309,15 +309,14 @@ func TestStreamOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-// A server that ends while its copy leads, and hears nobody, does not wait for them: calls about the
-// stream return.
+// A leader that reaches no other server shuts down without waiting for them.
 func TestServerEndsWhileItLeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
-		<-time.After(10 * time.Second) // all copies are there
+		<-time.After(10 * time.Second) // all replicas have joined
 		x.mu.Lock()
-		others := x.sites
-		x.sites[1], x.sites[2] = nil, nil
+		others := x.nodes
+		x.nodes[1], x.nodes[2] = nil, nil
 		x.mu.Unlock()
 		b := x.brokers[0]
 		b.client.PublishAs(b.account, []byte("s.x"), nil, nil, nil, []byte("text"))
@@ -333,7 +332,7 @@ func TestServerEndsWhileItLeads(t *testing.T) {
 			t.Fatal("it waits for the other servers")
 		}
 		x.mu.Lock()
-		x.sites[1], x.sites[2] = others[1], others[2]
+		x.nodes[1], x.nodes[2] = others[1], others[2]
 		x.mu.Unlock()
 		x.stop(1)
 		x.stop(2)
@@ -346,22 +345,22 @@ func startRottenTrio(t *testing.T) *trio {
 	for n := range 20 {
 		x.publish(fmt.Sprint("text ", n))
 	}
-	<-time.After(10 * time.Second) // all copies are there
+	<-time.After(10 * time.Second) // all replicas have joined
 	x.stop(1)
-	x.copies[1].Remove(x.members[1])
+	x.registries[1].Remove(x.replicas[1])
 	if n := x.rot(1, "text 7"); n != 1 {
 		t.Fatalf("the message is on the disk %d times", n)
 	}
 	x.start(1)
-	if found, err := x.members[1].Restart(); err != nil || !found {
-		t.Fatalf("the copy does not go on: %v", err)
+	if found, err := x.replicas[1].Restart(); err != nil || !found {
+		t.Fatalf("the replica does not continue: %v", err)
 	}
 	<-time.After(10 * time.Second)
 	return x
 }
 
-// An idle copy that could not be healed is tried again within a minute.
-func TestIdleCopyIsHealedLater(t *testing.T) {
+// An idle replica that could not be repaired is tried again within a minute.
+func TestIdleReplicaIsRepairedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startRottenTrio(t)
 		s, tick := x.brokers[1].stream, 0
@@ -376,13 +375,13 @@ func TestIdleCopyIsHealedLater(t *testing.T) {
 		x.silent.Store(true)
 		_ = s.Messages.Load(8, new(store.Record)) // finds the damage
 		if n := lostAfter(30); n != 1 {
-			t.Errorf("%d messages are lost while no other copy answers, want 1", n)
+			t.Errorf("%d messages are lost while no other replica answers, want 1", n)
 		}
 		x.silent.Store(false)
 		if n := lostAfter(60); n != 0 {
 			t.Errorf("%d messages are lost a minute after the others are back", n)
 		}
-		for i := range x.sites {
+		for i := range x.nodes {
 			x.stop(i)
 		}
 	})
@@ -397,7 +396,7 @@ func TestRottenMessageComesBack(t *testing.T) {
 		if err := s.Messages.Load(8, &r); err != nil || string(r.Payload) != "text 7" {
 			t.Errorf("the damaged message is read as %q, %v", r.Payload, err)
 		}
-		x.members[1].Maintain()
+		x.replicas[1].Maintain()
 		if log := x.logs[1].String(); !strings.Contains(log, "'APP > S': messages are damaged on this server's disk: 1 were read from other replicas") {
 			t.Errorf("the log says\n%s", log)
 		}
@@ -408,13 +407,13 @@ func TestRottenMessageComesBack(t *testing.T) {
 		if n := x.rot(1, "text 7"); n != 1 {
 			t.Errorf("the message is on the disk %d times after that", n)
 		}
-		for i := range x.sites {
+		for i := range x.nodes {
 			x.stop(i)
 		}
 	})
 }
 
-// rot changes a text wherever the stream has it on a server's disk, and returns how often that was.
+// rot corrupts a message wherever the stream has it on a server's disk, and returns the number of places.
 func (x *trio) rot(i int, text string) (n int) {
 	for _, name := range x.disks[i].Files() {
 		if !strings.HasPrefix(name, "data/") || !strings.HasSuffix(name, ".seg") {
@@ -428,29 +427,29 @@ func (x *trio) rot(i int, text string) (n int) {
 	return n
 }
 
-// A new stream takes no message while it has one copy, wherever its sequences begin.
-func TestNewStreamWaitsForItsSecondCopy(t *testing.T) {
+// A new stream takes no message while it has one replica, wherever its sequences begin.
+func TestNewStreamWaitsForItsSecondReplica(t *testing.T) {
 	for _, first := range []uint64{0, 1, 10} {
 		synctest.Test(t, func(t *testing.T) {
 			x := &trio{t: t, answers: make(chan string, 100), firstSeq: first}
 			x.setLost(func(string) bool { return true })
-			for i := range x.sites {
+			for i := range x.nodes {
 				x.start(i)
 			}
-			if err := x.members[0].Bootstrap(); err != nil {
+			if err := x.replicas[0].Bootstrap(); err != nil {
 				t.Fatal(err)
 			}
-			x.members[0].Want([]string{"N0", "N1", "N2"})
-			if x.members[0].AwaitLeader(5 * time.Second) {
-				t.Errorf("with first_seq %d the stream is served by one copy", first)
+			x.replicas[0].Want([]string{"N0", "N1", "N2"})
+			if x.replicas[0].AwaitLeader(5 * time.Second) {
+				t.Errorf("with first_seq %d the stream is served by one replica", first)
 			}
 			x.setLost(nil)
-			if !x.members[0].AwaitLeader(10 * time.Second) {
+			if !x.replicas[0].AwaitLeader(10 * time.Second) {
 				t.Errorf("with first_seq %d the stream is not served", first)
 			} else if seq := x.publish("text"); seq != max(first, 1) {
 				t.Errorf("with first_seq %d the first message is %d", first, seq)
 			}
-			for i := range x.sites {
+			for i := range x.nodes {
 				x.stop(i)
 			}
 		})

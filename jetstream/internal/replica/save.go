@@ -7,26 +7,26 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// The store of a copy is written without a sync, since the group's log has the same entries. The log can
-// forget them when the copy has been saved.
+// A replica's store is written without a sync, since the group's log has the same entries. The log can be
+// compacted once the replica has been saved.
 
 const (
-	// saveInterval is how often copies are compared and saved.
+	// saveInterval is how often replicas are compared and saved.
 	saveInterval = time.Minute
-	// saveBytes is how much all groups together may log before copies are saved early.
+	// saveBytes is how much all groups together may log before replicas are saved early.
 	saveBytes = 64 << 20
 	// saveShare limits early saves to 1/saveShare of the time.
 	saveShare = 4
 	// urgentInterval is how often replicas are saved while a disk is full.
 	urgentInterval = 2 * time.Second
-	// saveLook is how often SaveAll checks whether a save is due.
-	saveLook = time.Second / 4
+	// saveCheckInterval is how often SaveAll checks whether a save is due.
+	saveCheckInterval = time.Second / 4
 )
 
-// SaveAll saves all copies whenever it is time, until stop is closed.
+// SaveAll saves all replicas whenever it is time, until stop is closed.
 func (r *Registry) SaveAll(stop <-chan struct{}) {
 	regular, earliest, last := time.Now().Add(saveInterval), time.Time{}, time.Time{}
-	group.Every(saveLook, stop, func() {
+	group.Every(saveCheckInterval, stop, func() {
 		r.saving.Lock()
 		defer r.saving.Unlock()
 		r.expungeIfDue()
@@ -52,7 +52,7 @@ func (r *Registry) SaveAll(stop <-chan struct{}) {
 	})
 }
 
-// countUnsaved returns how many bytes all copies have got since they were saved.
+// countUnsaved returns how many bytes all replicas have received since they were saved.
 func (r *Registry) countUnsaved() (n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,7 +62,7 @@ func (r *Registry) countUnsaved() (n int64) {
 	return n
 }
 
-// noteUnsaved counts bytes that the copy has got.
+// noteUnsaved counts bytes that the replica has received.
 func (rep *Replica) noteUnsaved(size int) {
 	rep.unsaved.Add(int64(size))
 	if r := rep.registry.Load(); r != nil {
@@ -70,16 +70,16 @@ func (rep *Replica) noteUnsaved(size int) {
 	}
 }
 
-// saveChanges is Save, but leaves the disk alone if the copy has not changed.
+// saveChanges is Save, but leaves the disk alone if the replica has not changed.
 func (rep *Replica) saveChanges() error {
 	if rep.unsaved.Load() == 0 && rep.saved.Load() == rep.machine.Applied() {
-		rep.compactLog() // it may have been kept for a copy that was behind
+		rep.compactLog() // it may have been kept for a replica that was behind
 		return nil
 	}
 	return rep.Save()
 }
 
-// Save puts the copy on disk, so that the log of the group can forget what is in it.
+// Save syncs the replica to disk, so that the group's log can be compacted.
 func (rep *Replica) Save() error {
 	size := rep.unsaved.Load()
 	var mark stream.Mark
@@ -95,7 +95,7 @@ func (rep *Replica) Save() error {
 	return nil
 }
 
-// compactLog lets the log of the group forget what is saved.
+// compactLog compacts the group's log up to the saved index.
 func (rep *Replica) compactLog() {
 	index := rep.saved.Load()
 	rep.opt.Groups.Enqueue(func() {

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// Copies are saved long before their minute is over once they have logged much, and not again for
-// the little that follows.
-func TestCopiesAreSavedEarly(t *testing.T) {
+// Replicas are saved long before saveInterval is over once they have logged much, and not again for the little
+// that follows.
+func TestReplicasAreSavedEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		stop := make(chan struct{})
 		var saver sync.WaitGroup
-		saver.Go(func() { x.copies[0].SaveAll(stop) })
-		rep := x.members[0]
+		saver.Go(func() { x.registries[0].SaveAll(stop) })
+		rep := x.replicas[0]
 		isSavedAfter := func(text string) bool {
 			x.publish(text)
 			<-time.After(time.Second)
 			return rep.saved.Load() == rep.machine.Applied()
 		}
 		if isSavedAfter("first") {
-			t.Error("one message has the copy saved")
+			t.Error("one message has the replica saved")
 		}
 		b, large := x.brokers[0], make([]byte, 512<<10)
 		for i := range saveBytes / len(large) {
@@ -31,14 +31,14 @@ func TestCopiesAreSavedEarly(t *testing.T) {
 			x.publish(fmt.Sprint("behind large one ", i))
 		}
 		if <-time.After(time.Second); rep.saved.Load() != rep.machine.Applied() {
-			t.Error("the copy is not saved after many bytes")
+			t.Error("the replica is not saved after many bytes")
 		}
 		if isSavedAfter("one more") {
-			t.Error("one more message has the copy saved again")
+			t.Error("one more message has the replica saved again")
 		}
 		close(stop)
 		saver.Wait()
-		for i := range x.sites {
+		for i := range x.nodes {
 			x.stop(i)
 		}
 	})

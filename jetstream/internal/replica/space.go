@@ -13,19 +13,19 @@ import (
 // entries that remove messages. It falls behind, and catches up from a snapshot, in which removals
 // come first. [J-70]
 
-// hasSpace reports whether the disk has space for messages of some bytes.
+// hasSpace reports whether the disk has space for size bytes of messages.
 func (rep *Replica) hasSpace(size int) bool { return rep.opt.HasSpace == nil || rep.opt.HasSpace(size) }
 
-// Accepts implements quorum.Limiter.
+// Accepts implements raft.Limiter.
 func (rep *Replica) Accepts(text []byte) bool {
 	if rep.hasSpace(len(text)) {
 		return true
 	}
 	_, changes, err := stream.ParseEntry(text)
-	return err != nil || !format.HasMessages(changes) // Redo reports a malformed entry
+	return err != nil || !format.HasMessages(changes) // Apply reports a malformed entry
 }
 
-// IsFull implements quorum.Limiter.
+// IsFull implements raft.Limiter.
 func (rep *Replica) IsFull(server string) bool {
 	return rep.opt.IsFull != nil && rep.opt.IsFull(server)
 }
@@ -42,14 +42,14 @@ func (rep *Replica) installPart(index uint64, part []byte, first bool) ([]byte, 
 const (
 	// stallTimeout is how long a leader waits for followers that have no space for its entries.
 	stallTimeout = 3 * time.Second
-	// electedStallTimeout is that for one that does not serve yet. It waits until the leader before it,
-	// which has those entries, is open again.
+	// electedStallTimeout replaces stallTimeout for a leader that does not serve yet. It outlasts the
+	// reopening of the previous leader, which has those entries.
 	electedStallTimeout = 15 * time.Second
 )
 
 var errStalled = errors.New("most servers of the stream have no space for the messages that it has accepted as their leader")
 
-// stall is a leader's commit index, and since when entries wait behind it.
+// stall is a leader's commit index, and since when later entries have been waiting.
 type stall struct {
 	index uint64
 	since time.Time // zero while none wait

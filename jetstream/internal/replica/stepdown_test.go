@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 )
 
-// ackWait is after how long the consumers of the readers deliver a message again.
+// ackWait is the AckWait of the readers' consumers.
 const ackWait = 2 * time.Second
 
 // reader is a client of a consumer. It hears all three servers, and speaks to the one that leads.
@@ -80,17 +80,17 @@ func (r *reader) expect(leader int, text string) delivery {
 }
 
 // The leader of a stream steps down a hundred times. Each time a pull and a push consumer have delivered two
-// messages, and one of them is acknowledged. The next leader delivers the other one again, unasked by any publisher,
-// and goes on with what is new. [JC-40]
+// messages, and one of them is acknowledged. The next leader redelivers the other one without any new publish,
+// and continues with new messages. [JC-40]
 func TestConsumersGoOnThroughStepDowns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := startTrio(t)
 		defer func() {
-			for i := range x.sites {
+			for i := range x.nodes {
 				x.stop(i)
 			}
 		}()
-		<-time.After(10 * time.Second) // all copies are there
+		<-time.After(10 * time.Second) // all replicas have joined
 		readers := []*reader{x.addReader("PULL", true), x.addReader("PUSH", false)}
 		for round := range 100 {
 			leader, next := round%3, (round+1)%3
@@ -102,11 +102,11 @@ func TestConsumersGoOnThroughStepDowns(t *testing.T) {
 				r.expect(leader, open)
 			}
 			synctest.Wait()
-			if err := x.members[leader].TransferLeadership(fmt.Sprint("N", next)); err != nil {
+			if err := x.replicas[leader].TransferLeadership(fmt.Sprint("N", next)); err != nil {
 				t.Fatal(err)
 			}
-			if !x.members[next].AwaitLeader(time.Second) {
-				t.Fatalf("N%d does not take over in round %d", next, round)
+			if !x.replicas[next].AwaitLeader(time.Second) {
+				t.Fatalf("N%d does not become leader in round %d", next, round)
 			}
 			for _, r := range readers {
 				x.send(next, r.expect(next, open).reply, "", "+ACK")

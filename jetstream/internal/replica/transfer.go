@@ -11,12 +11,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// An orderly change of leader costs no publish, because the stream's subjects always have a
-// subscriber, and what comes meanwhile is relayed: [JC-40] [JC-92] [JC-93]
+// A leadership transfer loses no publish, because the stream's subjects always have a subscriber, and
+// publishes that arrive meanwhile are forwarded: [JC-40] [JC-92] [JC-93]
 //
-//  1. The leader holds publishes instead of storing them, tells its successor, and hands over.
-//  2. The successor subscribes, holds publishes too, and says when all servers know of that.
-//  3. The former leader waits for what is on its way, unsubscribes, and passes on what it has held.
+//  1. The leader holds publishes instead of storing them, tells its successor, and starts the transfer.
+//  2. The successor subscribes, holds publishes too, and reports when all servers know of that.
+//  3. The former leader waits for publishes in flight, unsubscribes, and forwards what it has held.
 //  4. The successor stores that, and then what it has held itself, except for twins (gate.go).
 //
 // So the publishes of one client keep their order. No step is repeated, and a successor that misses
@@ -27,14 +27,14 @@ const (
 	routeTimeout = 500 * time.Millisecond
 	// forwardTimeout is how long a leader and its successor wait for each other.
 	forwardTimeout = 3 * time.Second
-	// forwardBytes is roughly how much is passed on in one step.
+	// forwardBytes is roughly how much is forwarded in one step.
 	forwardBytes = 512 << 10
 )
 
 var errBusy = errors.New("the stream has too much to do to hand over")
 
 // TransferLeadership transfers leadership to the named server or, if server is empty, to the one with the
-// longest log, once the copies know of everything that this one has delivered.
+// longest log, once the replicas know of everything that this one has delivered.
 func (rep *Replica) TransferLeadership(server string) error {
 	if !rep.Leadership().Leads {
 		return raft.ErrNotLeader
@@ -50,7 +50,7 @@ func (rep *Replica) TransferLeadership(server string) error {
 	}
 }
 
-// PrepareTransfer implements quorum.Resigner.
+// PrepareTransfer implements raft.Transferrer.
 func (rep *Replica) PrepareTransfer() { rep.PrepareTransferTo("") }
 
 // PrepareTransferTo is TransferLeadership without waiting. It does nothing while an earlier call is at work.
@@ -65,7 +65,7 @@ func (rep *Replica) PrepareTransferTo(server string) {
 	})
 }
 
-// CancelTransfer implements quorum.Resigner.
+// CancelTransfer implements raft.Transferrer.
 func (rep *Replica) CancelTransfer() {
 	rep.runInTurn(true, func() error {
 		rep.gate.noteSettled()
@@ -73,7 +73,8 @@ func (rep *Replica) CancelTransfer() {
 	})
 }
 
-// giveLead is the leader's part. begun gets whether the group has begun to hand over.
+// giveLead runs the leader's side of a transfer. begun receives nil once the Raft transfer has begun, or the
+// error.
 func (rep *Replica) giveLead(server string, begun chan<- error) {
 	defer rep.givers.Add(-1)
 	led := rep.Leadership()
@@ -94,7 +95,7 @@ func (rep *Replica) giveLead(server string, begun chan<- error) {
 		rep.awaitTurn(func() { term = rep.closeGate(r) })
 	}
 	if term == 0 || !rep.sendStep(successor, &catchup.Forwarding{Step: catchup.StepExpect, ID: r.id, Leader: rep.opt.Server, Term: term}) {
-		rep.resumeStoring(r, term)        // without a relay, as to an earlier version
+		rep.resumeStoring(r, term)        // no forwarding, as with an earlier version
 		_ = rep.Stream.Inspect(func() {}) // what was held is stored first
 		begun <- rep.transferLead(server)
 		return
@@ -113,7 +114,7 @@ func (rep *Replica) giveLead(server string, begun chan<- error) {
 	rep.Stream.Env.Broker.AwaitRoutes(routeTimeout)
 	rep.unsubscribe(r)
 	_ = rep.Stream.Inspect(func() {}) // the inbox has passed the gate
-	rep.passOn(successor, r.id, rep.openGate(r, nil))
+	rep.forwardHeld(successor, r.id, rep.openGate(r, nil))
 }
 
 // chooseSuccessor returns the voter with the longest log, among those on a server if one is named.
@@ -128,7 +129,7 @@ func (rep *Replica) chooseSuccessor(server string) string {
 	return best.Server
 }
 
-// transferLead has the group begin to hand over.
+// transferLead starts the group's leadership transfer.
 func (rep *Replica) transferLead(server string) error {
 	done := make(chan error, 1)
 	queued := rep.Stream.RunBetweenTurns(false, func() {
@@ -154,7 +155,7 @@ func (rep *Replica) transferLead(server string) error {
 	}
 }
 
-// resumeStoring ends a relay whose leader stores what it has held itself, if it still leads in term.
+// resumeStoring ends a forwarding, and stores the held publishes here if this replica still leads in term.
 func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 	rep.openGate(r, func(held []catchup.Publish) {
 		if term != 0 && rep.lead == term {
@@ -163,8 +164,8 @@ func (rep *Replica) resumeStoring(r *forwarding, term uint64) {
 	})
 }
 
-// passOn sends the successor what this copy has held.
-func (rep *Replica) passOn(successor string, id uint64, held []catchup.Publish) {
+// forwardHeld sends the successor the publishes that this replica has held.
+func (rep *Replica) forwardHeld(successor string, id uint64, held []catchup.Publish) {
 	for {
 		n := 0
 		for size := 0; n < len(held) && size < forwardBytes; n++ {
@@ -180,11 +181,11 @@ func (rep *Replica) passOn(successor string, id uint64, held []catchup.Publish) 
 	}
 }
 
-// keepSubscriptions keeps a leader that hands over subscribed to the stream's subjects when it begins to
-// follow. It runs on the stream's goroutine.
+// keepSubscriptions keeps an outgoing leader subscribed to the stream's subjects when it begins to follow. It
+// runs on the stream's goroutine.
 func (rep *Replica) keepSubscriptions() {
 	rep.gate.change(func() {
-		if r := rep.gate.forwarding; r != nil && r.gives {
+		if r := rep.gate.forwarding; r != nil && r.isLeader {
 			r.subs = append(r.subs, rep.keepSubjects(rep.Stream.TakeSubscriptions())...)
 		}
 	})

@@ -11,17 +11,17 @@ import (
 
 // The servers of a trio have no routes: a test sends a publish to those that would get it.
 
-// handOverWith has the first server hand over to the second, and calls step before each step of the relay.
-// The step is lost if that returns false.
-func (x *trio) handOverWith(step func(s catchup.Step) bool) {
+// transferWith transfers leadership from the first server to the second, and calls step before each forwarding
+// step. The step is lost if that returns false.
+func (x *trio) transferWith(step func(s catchup.Step) bool) {
 	x.t.Helper()
-	x.watchQuestions(func(_ string, q *catchup.Request) bool { return q.Relay == nil || step(q.Relay.Step) })
-	if err := x.members[0].TransferLeadership("N1"); err != nil {
+	x.watchRequests(func(_ string, q *catchup.Request) bool { return q.Relay == nil || step(q.Relay.Step) })
+	if err := x.replicas[0].TransferLeadership("N1"); err != nil {
 		x.t.Fatal(err)
 	}
 }
 
-// expectStored waits until all has settled, and compares the second copy's messages.
+// expectStored waits until all has settled, and compares the second replica's messages.
 func (x *trio) expectStored(want ...string) {
 	x.t.Helper()
 	<-time.After(10 * time.Second)
@@ -39,11 +39,11 @@ func (x *trio) expectStored(want ...string) {
 	}
 }
 
-// During a hand-over, publishes reach the leader, both servers, or only the successor, and one reaches the
-// successor late. Each is stored once, in order. [JC-40]
-func TestRelayStoresEachPublishOnce(t *testing.T) {
+// During a leadership transfer, publishes reach the leader, both servers, or only the successor, and one
+// reaches the successor late. Each is stored once, in order. [JC-40]
+func TestForwardingStoresEachPublishOnce(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		x.handOverWith(func(s catchup.Step) bool {
+		x.transferWith(func(s catchup.Step) bool {
 			switch s {
 			case catchup.StepExpect:
 				x.send(0, "s.x", "", "leader")
@@ -65,16 +65,16 @@ func TestRelayStoresEachPublishOnce(t *testing.T) {
 	})
 }
 
-// A successor of an earlier version knows of no relay. The leader stores what it has held, and hands over
-// all the same. [JC-96]
-func TestHandOverToAnEarlierVersion(t *testing.T) {
+// A successor of an earlier version knows of no forwarding. The leader stores what it has held, and transfers
+// leadership all the same. [JC-96]
+func TestTransferToAnEarlierVersion(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		x.handOverWith(func(catchup.Step) bool {
+		x.transferWith(func(catchup.Step) bool {
 			x.send(0, "s.x", "", "held")
 			synctest.Wait()
 			return false
 		})
-		if x.expectStored("held"); !x.members[1].Leadership().Leads {
+		if x.expectStored("held"); !x.replicas[1].Leadership().Leads {
 			t.Error("the second server does not lead")
 		}
 	})
@@ -85,7 +85,7 @@ func TestHandOverToAnEarlierVersion(t *testing.T) {
 func TestLeaderThatStaysStoresWhatItHasHeld(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.setLost(func(to string) bool { return to == "N1" })
-		x.handOverWith(func(s catchup.Step) bool {
+		x.transferWith(func(s catchup.Step) bool {
 			if s == catchup.StepReady {
 				x.send(0, "s.x", "", "held")
 				x.send(1, "s.x", "", "held")
@@ -95,16 +95,16 @@ func TestLeaderThatStaysStoresWhatItHasHeld(t *testing.T) {
 		<-time.After(5 * time.Second)
 		x.setLost(nil)
 		x.expectStored("held")
-		x.handOverWith(func(catchup.Step) bool { return true })
+		x.transferWith(func(catchup.Step) bool { return true })
 		x.expectStored("held")
 	})
 }
 
-// What the leader has held never reaches its successor, which cannot know what was stored of its own share.
-// It drops that, and goes on.
-func TestSuccessorGoesOnWithoutTheRelay(t *testing.T) {
+// What the leader has held never reaches its successor, which cannot know what was stored of its own share. It
+// drops that, and continues.
+func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		x.handOverWith(func(s catchup.Step) bool {
+		x.transferWith(func(s catchup.Step) bool {
 			if s == catchup.StepReady {
 				x.send(1, "s.x", "", "held")
 			}
@@ -124,10 +124,10 @@ func TestTwinsOfTracedPublishes(t *testing.T) {
 		return catchup.Publish{Subject: []byte("s"), Header: []byte("NATS/1.0\r\n" + header + "\r\n")}
 	}
 	twins := newTwins([]catchup.Publish{publish("Id: 1\r\n")})
-	if twins.strike(new(publish("Id: 2\r\n"))) {
+	if twins.consume(new(publish("Id: 2\r\n"))) {
 		t.Error("another publish is taken for a twin")
 	}
-	if !twins.strike(new(publish("Id: 1\r\nNats-Trace-Hop: 2\r\nMidge-Trace-Parent: x\r\n"))) {
+	if !twins.consume(new(publish("Id: 1\r\nNats-Trace-Hop: 2\r\nMidge-Trace-Parent: x\r\n"))) {
 		t.Error("the twin is not found")
 	}
 }

@@ -21,8 +21,8 @@ type Batch struct {
 // write is one record on its way to the store.
 type write struct {
 	log string
-	// content has its own slice of entries: the record may lose some before they are written, and a
-	// later record says so.
+	// content has its own slice of entries: the record may be truncated before it is written, which a later
+	// record then states.
 	content content
 	record  *record // nil if there is only a state
 	seq     uint64  // assigned by the store
@@ -34,9 +34,9 @@ type purge struct {
 	log  string
 	keep *record
 	nth  int
-	seq  uint64 // below which it removes, if that is known already
+	seq  uint64 // the bound, if it is known already
 
-	below uint64 // as it was computed last
+	below uint64 // the bound as last computed
 	done  bool
 }
 
@@ -77,8 +77,8 @@ func (j *Journal) Take() *Batch {
 // only entries from AppendUnsynced is left to the operating system.
 func (b *Batch) WaitsForDisk() bool { return b.sync }
 
-// Write makes the batch durable, if WaitsForDisk says so. After store.ErrFull it can be written again; after another
-// error the journal has to be opened anew.
+// Write writes the batch, and syncs it if WaitsForDisk reports true. After store.ErrFull it can be retried;
+// after any other error the journal must be reopened.
 func (b *Batch) Write() error {
 	b.journal.writing.Lock()
 	defer b.journal.writing.Unlock()

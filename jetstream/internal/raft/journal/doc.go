@@ -11,7 +11,7 @@
 //
 // A Log has entries with consecutive indexes, each with a term and a kind that the journal does not
 // interpret. Appending at an index replaces everything from there on. A log also has a state: some
-// bytes that its owner sets, of which the latest version counts. Cut drops entries at the front,
+// bytes that its owner sets, of which the latest version counts. Compact drops entries at the front,
 // whose effect is kept elsewhere. The newest entries are in memory; older ones are read from disk
 // on demand.
 //
@@ -24,18 +24,18 @@
 //	err := b.Write()   // one write and one sync; may run on another goroutine
 //	j.Finish(b)        // back on the first one, if err is nil
 //
-// A batch is written whole or not at all. There is one under way at a time, and what
-// is appended meanwhile waits for the next: that is group commit without a timer.
+// A batch is written whole or not at all. One is written at a time, and what is appended meanwhile waits for
+// the next: that is group commit without a timer.
 //
 // If Options allow it, AppendUnsynced leaves the sync to a later batch. A power loss may then drop
 // the last entries of any log, and an owner that has confirmed them must allow for that.
 //
-// What is cut stays in the store's files until most of a file is unused. Log.Expunge, Log.Reset and
-// Journal.Remove have it taken out of them soon (sweep.go).
+// Compacted entries stay in the store's files until most of a file is unused. Log.Expunge, Log.Reset and
+// Journal.Remove schedule their removal from the files (sweep.go).
 //
 // # What was lost
 //
 // The end of a journal may be torn, because it was never confirmed. Any other damage is ErrDamaged:
 // for a member that votes, a log that has silently lost confirmed entries is worse than no log.
-// Quarantine then makes room for a new journal and keeps the old one.
+// Quarantine then renames its directory, so that a new journal can be created.
 package journal

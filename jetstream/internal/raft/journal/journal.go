@@ -19,12 +19,12 @@ var ErrDamaged = errors.New("journal is damaged")
 // MaxNameBytes bounds the name of a log.
 const MaxNameBytes = 255
 
-// tailBytes is little, since the journal keeps its newest entries in memory itself.
+// tailBytes is small, since the journal keeps its newest entries in memory itself.
 const tailBytes = 32 << 10
 
-// Options say where a journal is.
+// Options configure a Journal.
 type Options struct {
-	// Store gives the folder, the keys and the sizes. The journal sets the limits and the sync level.
+	// Store gives the directory, the keys and the sizes. The journal sets the limits and the sync level.
 	Store file.Options
 	// RecentBytes of the newest entries stay in memory, 0 = 16 MiB.
 	RecentBytes int
@@ -37,7 +37,7 @@ type Journal struct {
 	store  *file.Store
 	logs   map[string]*Log
 	staged Batch
-	// scratch is memory for the records of a batch, used by whoever writes it.
+	// scratch is the buffer for the records of a batch, owned by the goroutine that writes it.
 	scratch []byte
 	place   uint64 // the last record that is durable
 	// written is the last record that survives a killed process, in an Unsynced journal.
@@ -86,7 +86,7 @@ func (j *Journal) load() error {
 	}
 	all := store.NewFilter()
 	for from := uint64(1); ; {
-		var rec store.Record // not used again: entries keep its bytes
+		var rec store.Record // not reused: entries alias its bytes
 		seq, err := j.store.Next(all, from, &rec)
 		if errors.Is(err, store.ErrNotFound) {
 			break
@@ -125,8 +125,8 @@ func (j *Journal) ensureLog(name string) *Log {
 // Log returns the log with a name, nil if there is none.
 func (j *Journal) Log(name string) *Log { return j.logs[name] }
 
-// Create returns the log with a name, an empty one if there is none. It is on disk when
-// something was appended.
+// Create returns the named log, creating an empty one if there is none. It reaches the disk with the first
+// append.
 func (j *Journal) Create(name string) (*Log, error) {
 	if !validName(name) {
 		return nil, fmt.Errorf("log %q: not a name", name)
@@ -165,8 +165,8 @@ func (j *Journal) Place() uint64 { return j.place }
 // Bytes returns how much the journal has stored.
 func (j *Journal) Bytes() uint64 { return j.store.State().Bytes }
 
-// Maintain frees the disk space of what was cut, a part of it with each call, and rewrites the files that
-// hold expunged entries. Any goroutine may call it, about once a second.
+// Maintain frees the disk space of what was compacted, a part of it with each call, and rewrites the files
+// that hold expunged entries. Any goroutine may call it, about once a second.
 func (j *Journal) Maintain() error {
 	_, err := j.store.Maintain(0)
 	return errors.Join(err, j.sweepIfDue())
@@ -230,8 +230,8 @@ func (j *Journal) readEntries(r *record) ([]Entry, error) {
 	return c.entries[:len(r.entries)], nil
 }
 
-// Quarantine renames the folder of a journal that must not be used any more, so that a new
-// one can be made there. It returns the new name.
+// Quarantine renames the directory of a journal that must not be used any more, so that a new one can be made
+// there. It returns the new name.
 func Quarantine(fs vfs.FS, dir string) (string, error) {
 	for n := 1; ; n++ {
 		to := fmt.Sprintf("%s.old-%d", dir, n)

@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// small makes a short history cross every border.
+// small returns options with which a short history crosses every size limit.
 func small(fs vfs.FS) Options {
 	return Options{
 		Store:       file.Options{FS: fs, Dir: "journal", SegmentBytes: 4096, TailBytes: 512, CacheBytes: 1, CheckpointBytes: 12000},
@@ -116,7 +116,7 @@ func TestLogsComeBack(t *testing.T) {
 		t.Errorf("logs are %q, the removed one is back", j.Names())
 	}
 	if _, err := j.Log("a").Entries(1, 2, 100); !errors.Is(err, ErrCompacted) {
-		t.Errorf("reading what was cut: %v", err)
+		t.Errorf("reading what was compacted: %v", err)
 	}
 	if err := j.Log("a").Append(entries(9, 2, "gap")); err == nil {
 		t.Error("an entry was appended behind a gap")
@@ -124,8 +124,8 @@ func TestLogsComeBack(t *testing.T) {
 	step(j.Close())
 }
 
-// What was appended without a sync survives a killed process. A loss of power takes some of it, always from the end,
-// and nothing that was synced.
+// Unsynced entries survive a killed process. A power loss drops some of them, always from the end, and nothing
+// that was synced.
 func TestUnsyncedEntries(t *testing.T) {
 	from, to := testutil.Seeds(40)
 	lost := 0
@@ -174,11 +174,11 @@ func TestUnsyncedEntries(t *testing.T) {
 		}
 	}
 	if lost == 0 {
-		t.Error("no loss of power has cost anything")
+		t.Error("no power loss has cost anything")
 	}
 }
 
-// A full disk costs nothing but time.
+// A write to a full disk can be retried, and loses nothing.
 func TestFullDisk(t *testing.T) {
 	full := true
 	faults := &vfs.Faults{FS: vfs.NewMem()}
@@ -250,7 +250,7 @@ func TestDamageIsNoticed(t *testing.T) {
 	}
 	to, err := Quarantine(disk, "journal")
 	if err != nil || to != "journal.old-1" {
-		t.Fatalf("set aside as %q: %v", to, err)
+		t.Fatalf("quarantined as %q: %v", to, err)
 	}
 	if j := mustOpen(t, small(disk)); len(j.Names()) != 0 {
 		t.Errorf("new journal has %q", j.Names())
@@ -328,7 +328,7 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 	switch k := rng.IntN(20); {
 	case k < 14:
 		first := x.last().Index + 1
-		if n := len(x.entries); n > 0 && rng.IntN(4) == 0 { // another leader knows better
+		if n := len(x.entries); n > 0 && rng.IntN(4) == 0 { // a new leader overwrites entries
 			first = x.entries[rng.IntN(n)].Index
 		}
 		list := make([]Entry, 1+rng.IntN(4))
@@ -367,8 +367,8 @@ func (m model) step(rng *rand.Rand, j *Journal) error {
 
 var errPower = errors.New("power is off")
 
-// crashOnce runs a random history of several lives, each of which ends with a loss of
-// power during some call to the disk.
+// crashOnce runs a random history of several runs, each of which ends with a power loss during some disk
+// operation.
 func crashOnce(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 5))
 	disk := vfs.NewMem()
@@ -385,7 +385,7 @@ func crashOnce(seed uint64) error {
 			}
 			return errPower
 		}
-		under := durable // what a batch under way would make of it
+		under := durable // the model including the batch being written
 		place := uint64(0)
 		j, err := Open(small(faults))
 		for err == nil {
@@ -431,8 +431,8 @@ func crashOnce(seed uint64) error {
 	return nil
 }
 
-// Whatever call to the disk a loss of power follows: what a batch has confirmed is there,
-// the one under way is there whole or not at all, and nothing is taken for damage.
+// After a power loss at any disk operation, every finished batch is present, the one being written is present
+// whole or not at all, and no damage is reported.
 func TestCrashAnywhere(t *testing.T) {
 	from, to := testutil.Seeds(100)
 	for seed := from; seed < to; seed++ {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// ErrCompacted is returned for entries that were cut from the log.
+// ErrCompacted is returned for entries that were compacted from the log.
 var ErrCompacted = errors.New("entries were cut from the log")
 
 // Log is one log of a journal. It belongs to the journal's goroutine.
@@ -16,8 +16,8 @@ type Log struct {
 	journal *Journal
 	name    string
 	state   []byte
-	base    Mark // the last entry that was cut
-	reset   bool // the next record says that nothing before it counts
+	base    Mark // the last entry that was compacted
+	reset   bool // the next record discards all earlier ones
 	records []*record
 }
 
@@ -28,7 +28,7 @@ type record struct {
 	bytes   int           // what they take in memory
 	recent  *list.Element // in Journal.recent, nil if the data is only on disk
 	seq     uint64        // in the store, 0 until it is written
-	start   uint64        // the index of the first entry on disk, which a cut does not change
+	start   uint64        // the index of the first entry on disk, which compaction does not change
 }
 
 // entryCost is what an entry takes in memory besides its data.
@@ -51,7 +51,7 @@ func (l *Log) Name() string { return l.name }
 // State returns the last state that was set.
 func (l *Log) State() []byte { return l.state }
 
-// Base returns the last entry that was cut, zero if none was.
+// Base returns the last entry that was compacted, zero if none was.
 func (l *Log) Base() Mark { return l.base }
 
 // Last returns the last entry, which is the base of a log without any.
@@ -136,7 +136,7 @@ func (l *Log) Append(entries []Entry) error { return l.appendEntries(entries, tr
 func (l *Log) AppendUnsynced(entries []Entry) error { return l.appendEntries(entries, false) }
 
 func (l *Log) appendEntries(entries []Entry, sync bool) error {
-	if len(l.state) > MaxStateBytes {
+	if len(l.state) > maxStateBytes {
 		return fmt.Errorf("log %s: state of %d bytes", l.name, len(l.state))
 	}
 	for i := range entries {
@@ -221,7 +221,7 @@ func (l *Log) dropThrough(base Mark) {
 // Reset drops all entries, restarts the log after a mark, and sets the state.
 func (l *Log) Reset(base Mark, state []byte) error {
 	if l.Last().Index > 0 {
-		l.journal.stageSweep() // the log will never hear what was erased since
+		l.journal.stageSweep() // this log will never get the entries that erased messages since
 	}
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state
@@ -245,7 +245,7 @@ func (l *Log) replayRecord(c *content, seq uint64) error {
 		l.dropThrough(c.base)
 	}
 	if len(l.records) == 0 && first > l.base.Index+1 {
-		// What was between has been cut since. A later record says so, with the term.
+		// The entries in between were compacted since. A later record has the new base, with its term.
 		l.base = Mark{Index: first - 1}
 	}
 	if len(c.entries) == 0 {

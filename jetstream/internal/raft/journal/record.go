@@ -10,23 +10,23 @@ import (
 
 // Record, the payload of one message in the store. All numbers are uvarints.
 //
-//	version 1 | anew 1 | base: index, term | state: length, bytes | first index | entries: n, (term, kind 1, length, bytes)...
+//	version 1 | reset 1 | base: index, term | state: length, bytes | first index | entries: n, (term, kind 1, length, bytes)...
 //
-// The base is the last entry that was cut. With anew set, nothing that was before counts
-// any more. The entries have consecutive indexes.
+// The base is the last compacted entry. If reset is set, all earlier records of the log are discarded. The
+// entries have consecutive indexes.
 const (
 	recordVersion = 1
 
-	// MaxStateBytes bounds the state of a log.
-	MaxStateBytes = 64 << 10
+	// maxStateBytes bounds the state of a log.
+	maxStateBytes = 64 << 10
 	// MaxEntryBytes bounds an entry, so that it fits into a record of the store with
 	// everything else that is in one.
-	MaxEntryBytes = store.MaxRecordBytes - MaxStateBytes - 4<<10
+	MaxEntryBytes = store.MaxRecordBytes - maxStateBytes - 4<<10
 
 	// splitBytes is the size at which the entries of one write continue in another record.
 	splitBytes = 4 << 20
-	// leastEntry is the size of an entry without data in a record.
-	leastEntry = 3
+	// minEntryBytes is the size of an entry without data in a record.
+	minEntryBytes = 3
 )
 
 var errRecord = errors.New("record is malformed")
@@ -41,7 +41,7 @@ type Entry struct {
 	Data []byte
 }
 
-// content is what a record says.
+// content is a decoded record.
 type content struct {
 	reset   bool
 	base    Mark
@@ -80,7 +80,7 @@ func appendRecord(b []byte, c *content) []byte {
 	return b
 }
 
-// parseRecord reads what appendRecord has written. State and data are parts of b.
+// parseRecord decodes what appendRecord has written. The state and the data alias b.
 func parseRecord(b []byte) (content, error) {
 	if len(b) == 0 || b[0] != recordVersion {
 		return content{}, errRecord
@@ -89,8 +89,8 @@ func parseRecord(b []byte) (content, error) {
 	c := content{reset: v.Byte() != 0, base: Mark{v.Uint(), v.Uint()}}
 	c.state = v.Bytes(v.Count(1))
 	first := v.Uint()
-	n := v.Count(leastEntry)
-	if v.Bad || len(c.state) > MaxStateBytes || n > 0 && (first == 0 || first > math.MaxUint64-uint64(n)) {
+	n := v.Count(minEntryBytes)
+	if v.Bad || len(c.state) > maxStateBytes || n > 0 && (first == 0 || first > math.MaxUint64-uint64(n)) {
 		return content{}, errRecord
 	}
 	if n > 0 {

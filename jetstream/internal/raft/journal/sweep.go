@@ -17,18 +17,18 @@ type sweeper struct {
 
 	mu          sync.Mutex // held during a sweep; guards the fields below
 	interrupted bool       // the previous process may have ended before a sweep that was wanted
-	rest        int64      // calls of Maintain to skip
+	pause       int64      // calls of Maintain to skip
 }
 
-// After a sweep, one call of Maintain is skipped for each restBytes that it has rewritten, up to
-// maxRest: applications that erase all the time must not keep the disk busy.
+// After a sweep, one call of Maintain is skipped for each pauseBytes that it has rewritten, up to maxPause:
+// applications that erase all the time must not keep the disk busy.
 const (
-	restBytes = 4 << 20
-	maxRest   = 15
+	pauseBytes = 4 << 20
+	maxPause   = 15
 )
 
-// Expunge has the entries up to an index taken out of all files soon, and reports whether it can. It
-// cannot until they are cut, together with all entries that share a record with them.
+// Expunge schedules the removal of the entries up to an index from all files, and reports whether that is
+// possible. It is not until they are compacted, together with all entries that share a record with them.
 func (l *Log) Expunge(index uint64) bool {
 	if l.base.Index < index || len(l.records) > 0 && l.records[0].start <= index {
 		return false
@@ -40,13 +40,13 @@ func (l *Log) Expunge(index uint64) bool {
 // stageSweep asks for a sweep once the next batch, and so every purge so far, is durable.
 func (j *Journal) stageSweep() { j.staged.sweep, j.staged.sync = true, true }
 
-// sweepIfDue sweeps if that is wanted, and the rest after the last sweep is over.
+// sweepIfDue sweeps if that was requested and the pause after the last sweep is over.
 func (j *Journal) sweepIfDue() error {
 	w := &j.sweeper
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.rest > 0 {
-		w.rest--
+	if w.pause > 0 {
+		w.pause--
 		return nil
 	}
 	if !w.wanted.Swap(false) && !w.interrupted {
@@ -70,12 +70,12 @@ func (j *Journal) sweepLocked() (err error) {
 	for done := false; !done && err == nil; {
 		done, err = j.store.Sweep(&pass)
 	}
-	j.sweeper.rest = min(pass.Rewritten/restBytes, maxRest)
+	j.sweeper.pause = min(pass.Rewritten/pauseBytes, maxPause)
 	if err == nil {
 		return nil
 	}
 	j.sweeper.wanted.Store(true)
-	if errors.Is(err, store.ErrUncommitted) { // a batch waits for room on the disk
+	if errors.Is(err, store.ErrUncommitted) { // a batch waits for space on the disk
 		return nil
 	}
 	return fmt.Errorf("sweep journal: %w", err)

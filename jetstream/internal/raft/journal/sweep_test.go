@@ -42,7 +42,7 @@ func TestExpunge(t *testing.T) {
 			for cut := range uint64(3) {
 				check(l.Compact(cut, nil))
 				if got := l.Expunge(1); got != (cut == 2) {
-					t.Errorf("after a cut at %d Expunge returns %v", cut, got)
+					t.Errorf("after compacting at %d Expunge returns %v", cut, got)
 				}
 			}
 			check(flush(j))
