@@ -270,7 +270,7 @@ func (g *Group) send(m *pb.Message) {
 // at once: because the replica serves reads, because the members have changed, or because the message probes
 // for where the replica's log diverges.
 func (g *Group) mustSendCommit(m *pb.Message) bool {
-	if r, ok := g.machine.(Reader); !ok || r.IsRead() || g.memberChange > 0 && m.GetCommit() >= g.memberChange {
+	if r, ok := g.machine.(Reader); !ok || r.ServesReads() || g.memberChange > 0 && m.GetCommit() >= g.memberChange {
 		return true
 	}
 	follows := false

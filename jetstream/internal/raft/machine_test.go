@@ -97,8 +97,8 @@ func (m *machine) Applied() uint64 { return m.now.applied }
 // AcksBeforeSync implements UnsyncedAcker.
 func (m *machine) AcksBeforeSync() bool { return true }
 
-// IsRead implements Reader: only the replicas of the first group serve reads.
-func (m *machine) IsRead() bool { return m.truth.name == groupName(0) }
+// ServesReads implements Reader: only the replicas of the first group serve reads.
+func (m *machine) ServesReads() bool { return m.truth.name == groupName(0) }
 
 // commit records the new state, and reports a problem if it differs from that of other replicas.
 func (m *machine) commit(now machineState) error {

@@ -72,8 +72,8 @@ type Listener interface {
 // with the next entry or after a tick, which saves a third of the messages between servers. Followers of a
 // state machine that is not a Reader learn it at once.
 type Reader interface {
-	// IsRead reports whether followers answer reads. Any goroutine may call it.
-	IsRead() bool
+	// ServesReads reports whether followers answer reads. Any goroutine may call it.
+	ServesReads() bool
 }
 
 // UnsyncedAcker is a state machine that may lose the last committed entries if most servers of the group lose

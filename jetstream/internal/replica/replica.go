@@ -381,8 +381,8 @@ func (rep *Replica) ReadIndexConfirmed(request uint64) {
 // disk.
 func (rep *Replica) AcksBeforeSync() bool { return rep.Stream.SyncLevel() != file.SyncAlways }
 
-// IsRead implements raft.Reader: replicas answer direct gets, where those are allowed.
-func (rep *Replica) IsRead() bool { return rep.Stream.Config().AllowDirect }
+// ServesReads implements raft.Reader: replicas answer direct gets, where those are allowed.
+func (rep *Replica) ServesReads() bool { return rep.Stream.Config().AllowDirect }
 
 // Lead implements raft.StateMachine. A new stream is served only once a second replica has joined, so that
 // nothing is acknowledged that only one server has.
