@@ -35,7 +35,7 @@ type staging struct {
 	n        uint64
 }
 
-// handleAtomic takes one message of an atomic batch.
+// handleAtomic handles one message of an atomic batch.
 func (s *Stream) handleAtomic(p *publication) {
 	s.appendAccepted()
 	if why := s.admitBatch(p); why != nil {
@@ -52,18 +52,18 @@ func (s *Stream) handleAtomic(p *publication) {
 	if b == nil {
 		if why := s.admitFirst(p, seq); why != nil {
 			s.refuse(p, &refusal{err: why})
-			if seq != 1 && !p.only {
+			if seq != 1 && !p.traceOnly {
 				s.adviseAbandoned(id, "incomplete")
 			}
 			return
 		}
 		b = &atomicBatch{id: id}
-		if !p.only {
+		if !p.traceOnly {
 			s.openBatch(b)
 		}
 	}
 	why, reason := s.admitNext(b, p, seq)
-	if p.only {
+	if p.traceOnly {
 		s.tryAtomic(b, p, why)
 		return
 	}
@@ -161,7 +161,7 @@ func (s *Stream) admitNext(b *atomicBatch, p *publication, seq uint64) (*api.Err
 		return api.ErrAtomicPublishTooLargeBatch.With(limit), "large"
 	}
 	size := len(p.subject) + len(p.header) + len(p.payload)
-	if !eob && s.isReplicated() && b.bytes+size > MaxMessageBytes {
+	if !eob && s.isReplicated() && b.bytes+size > maxMessageBytes {
 		return api.ErrAtomicPublishTooLargeBatch.With(len(b.msgs)), "large"
 	}
 	if !eob && s.batchBytes+size > s.Env.MaxBufferedBytes {
@@ -201,7 +201,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 			Time: s.nextTime(), TTL: m.ttl, Subject: m.subject, Header: s.storedHeader(m), Payload: m.payload, Rollup: m.rollup,
 		})
 	}
-	s.must = true
+	s.mustCommit = true
 	before, displaced, previous := s.Messages.State(), s.findDisplaced(recs), s.findPrevious(recs)
 	if _, err := s.change().Append(recs, true); err != nil {
 		s.refuse(p, &refusal{err: api.ErrStreamStoreFailed.With(err), trace: err.Error()})
@@ -210,8 +210,8 @@ func (s *Stream) commitBatch(b *atomicBatch, p *publication) {
 	s.last = s.Messages.State().LastSeq
 	for i := range recs {
 		r := &recs[i]
-		s.dedupe.Last = string(b.msgs[i].headers.MsgID)
-		s.dedupe.Remember(s.dedupe.Last, r.Seq, s.clock.Now())
+		s.dedupe.lastID = string(b.msgs[i].headers.MsgID)
+		s.dedupe.add(s.dedupe.lastID, r.Seq, s.clock.Now())
 		if previous != nil && !s.nobodyWants(r.Subject) {
 			s.effects = append(s.effects, effect{kind: effectRepublish, record: r, seq: previous[i]})
 		}
@@ -286,7 +286,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string) {
 	}
 }
 
-// adviseAbandoned publishes the advisory.
+// adviseAbandoned publishes the advisory for an abandoned batch.
 func (s *Stream) adviseAbandoned(id, reason string) {
 	s.Advise(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
 		return &events.BatchAdvisory{Advisory: ev, Account: events.ShownAccount(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}

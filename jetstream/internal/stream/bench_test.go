@@ -23,38 +23,38 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// bench is a workbench: a stream whose turns a test calls, and a client that hears all
-// answers. Nothing happens on any other goroutine.
+// bench is a test fixture: a stream whose turns the test runs, and a client that records all responses.
+// Nothing happens on any other goroutine.
 type bench struct {
-	group   group.Group
-	broker  *core.Broker
-	account *core.Account
-	client  *core.Publisher
-	disk    *vfs.Faults
-	stream  *Stream
-	copies  [2]*Stream // of which stream is one; nil for a stream that has one
-	changes []change   // of its turns that are not agreed on
-	keeps   bool       // it takes nothing back, which is wrong
+	group        group.Group
+	broker       *core.Broker
+	account      *core.Account
+	client       *core.Publisher
+	disk         *vfs.Faults
+	stream       *Stream
+	replicas     [2]*Stream // stream is one of them; nil if it is not replicated
+	changes      []change   // of its turns that are not committed
+	skipRollback bool       // a planted fault: it skips the rollback
 
-	watch   func(m *core.Msg) // sees what the client hears, nil for nobody
-	heard   []string          // by the client
-	telling bool              // what is agreed on
-	early   []string          // deliveries that count and that no other copy knew of
-	sure    int               // how much of it rests on what is agreed on
-	acks    map[string]string
+	watch        func(m *core.Msg) // receives the client's messages instead of heard, unless nil
+	heard        []string          // by the client
+	committing   bool              // the effects of committed turns are being sent
+	early        []string          // deliveries that count against max_deliver and were sent uncommitted
+	numCommitted int               // how many entries of heard depend only on committed turns
+	acks         map[string]string
 
 	from feed
 }
 
-// feed is a stream FROM that others copy, as far as they see of it.
+// feed fakes the origin stream FROM, as a mirror or source sees it.
 type feed struct {
 	messages uint64 // that it has
-	deliver  string // where the consumer of the copy sends
+	deliver  string // the deliver subject of the sourcing consumer
 	next     uint64 // its next message
 	sent     uint64 // how many it has sent
 }
 
-// host has room for everything.
+// host is a Host without limits.
 type host struct{}
 
 func (host) AddUsage(*api.StreamConfig, int64)           {}
@@ -65,10 +65,10 @@ func (host) ServeDirect(*Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
 
-// newBench makes a stream.
+// newBench creates a stream on a new in-memory disk.
 func newBench(t *testing.T, cfg *api.StreamConfig) *bench { return newBenchOn(t, vfs.NewMem(), cfg) }
 
-// newBenchOn opens a stream on a disk, or makes one.
+// newBenchOn opens a stream on a disk, or creates one.
 func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 	t.Helper()
 	b := &bench{disk: &vfs.Faults{FS: disk}, acks: map[string]string{}}
@@ -109,19 +109,19 @@ type noFile struct{}
 func (noFile) Load() ([]byte, error) { return nil, nil }
 func (noFile) Save([]byte) error     { return nil }
 
-// beginFeed makes the consumer that a copy asks for.
+// beginFeed handles the consumer create request of a mirror or source.
 func (b *bench) beginFeed(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	var q api.ConsumerRequest
 	if err := json.Unmarshal(m.Payload(), &q); err != nil {
 		panic(err) // the server has written it
 	}
 	b.from.deliver, b.from.next, b.from.sent = q.Config.DeliverSubject, max(q.Config.OptStartSeq, 1), 0
-	answer := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.from.messages+1-b.from.next, b.from.deliver)
-	p.PublishAs(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(answer))
+	response := fmt.Sprintf(`{"num_pending":%d,"config":{"ack_policy":"none","deliver_subject":%q}}`, b.from.messages+1-b.from.next, b.from.deliver)
+	p.PublishAs(b.account, bytes.Clone(m.Reply), nil, nil, nil, []byte(response))
 	return true
 }
 
-// feed sends what a copy does not have yet, if it listens.
+// feed sends the messages that the mirror or source lacks, if it is subscribed.
 func (b *bench) feed() {
 	f := &b.from
 	for f.deliver != "" && f.next <= f.messages {
@@ -133,8 +133,8 @@ func (b *bench) feed() {
 	}
 }
 
-// copied returns how many messages of FROM have been copied.
-func (b *bench) copied() uint64 {
+// numSourced returns how many messages of FROM the stream has stored.
+func (b *bench) numSourced() uint64 {
 	if src := b.stream.sources[0]; !src.IsMirror() {
 		return src.Info().Seq
 	}
@@ -143,7 +143,7 @@ func (b *bench) copied() uint64 {
 
 func (b *bench) stop() {
 	b.stream.StopServing()
-	for _, s := range append(b.copies[:], b.stream) {
+	for _, s := range append(b.replicas[:], b.stream) {
 		if s != nil {
 			s.Messages.Close()
 		}
@@ -152,8 +152,7 @@ func (b *bench) stop() {
 	b.group.Wait()
 }
 
-// hear notes what the client receives, without the numbers that say in which order
-// messages were delivered.
+// hear records what the client receives, without the consumer sequences, which depend on the delivery order.
 func (b *bench) hear(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if b.watch != nil {
 		b.watch(m)
@@ -163,7 +162,7 @@ func (b *bench) hear(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool 
 	if t, ok := consumer.ParseAck(m.Reply); ok {
 		name := strings.Split(string(m.Reply), ".")[3]
 		b.acks[fmt.Sprintf("%s %06d", name, t.Stream)] = string(m.Reply)
-		if b.copies[0] != nil && !b.telling && (t.Count > 1 || name != "ALL") { // which may deliver as often as it likes
+		if b.replicas[0] != nil && !b.committing && (t.Count > 1 || name != "ALL") { // ALL has no max_deliver
 			b.early = append(b.early, text)
 		}
 		text = fmt.Sprintf("%s %s %d for the %d. time: %s", name, m.Deliver, t.Stream, t.Count, text)
@@ -175,20 +174,20 @@ func (b *bench) hear(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool 
 // delivered returns which messages consumers have delivered.
 func (b *bench) delivered() []string { return slices.Sorted(maps.Keys(b.acks)) }
 
-// publish sends a message of the client's.
+// publish sends a message from the client.
 func (b *bench) publish(subj, reply, header, payload string) {
 	b.client.PublishFor(core.IntentServer, b.account, []byte(subj), []byte(reply), []byte(header), []byte(payload))
 }
 
-// call has something done on the stream's goroutine, as an API call does.
+// call queues fn for the stream's next turn, as an API request does.
 func (b *bench) call(fn func()) {
 	b.stream.inbox.push(item{kind: itemCall, call: func() {
-		b.stream.must = true
+		b.stream.mustCommit = true
 		fn()
 	}})
 }
 
-// turn has the stream work on what clients do.
+// turn performs a client action and runs one turn of the stream.
 func (b *bench) turn(a action) {
 	a.do(b)
 	b.client.EndBatch()
@@ -198,7 +197,7 @@ func (b *bench) turn(a action) {
 	s.publisher.EndBatch()
 }
 
-// deliver has the consumers deliver all they can.
+// deliver lets the consumers deliver all they can.
 func (b *bench) deliver() {
 	for len(b.stream.runnable) > 0 {
 		b.stream.deliver(deliveryBudget)
@@ -206,8 +205,8 @@ func (b *bench) deliver() {
 	b.stream.publisher.EndBatch()
 }
 
-// aheadLog is the log of a stream with copies: turns are agreed on when the test says so.
-type aheadLog struct {
+// manualLog is the log of a replicated stream whose turns are committed when the test decides.
+type manualLog struct {
 	messages *file.Store
 	bench    *bench
 }
@@ -217,7 +216,7 @@ type change struct {
 	bytes []byte
 }
 
-func (l aheadLog) Commit(index uint64, changed bool, notes []note) (uint64, bool, error) {
+func (l manualLog) Commit(index uint64, changed bool, notes []note) (uint64, bool, error) {
 	if changed || len(notes) > 0 {
 		index++
 	}
@@ -232,12 +231,12 @@ func (l aheadLog) Commit(index uint64, changed bool, notes []note) (uint64, bool
 	return index, false, err
 }
 
-// ReadIndex implements entry.Log: the test says who leads.
-func (aheadLog) ReadIndex() uint64 { return 0 }
+// ReadIndex implements entryLog. The test decides who leads.
+func (manualLog) ReadIndex() uint64 { return 0 }
 
-// share gives the stream a second copy, with a disk of its own. From then on the one that
-// leads works ahead of what both have.
-func (b *bench) share(t *testing.T) {
+// replicate gives the stream a second replica, with a disk of its own. From then on the leader's turns stay
+// uncommitted until commit is called.
+func (b *bench) replicate(t *testing.T) {
 	t.Helper()
 	if err := errors.Join(b.stream.stopLeading(b.stream.commitChanges), b.stream.Messages.Close()); err != nil {
 		t.Fatal(err)
@@ -254,16 +253,16 @@ func (b *bench) share(t *testing.T) {
 		if err := s.stopLeading(s.commitChanges); err != nil {
 			t.Fatal(err)
 		}
-		s.log = aheadLog{s.Messages.(*file.Store), b}
-		b.copies[i] = s
+		s.log = manualLog{s.Messages.(*file.Store), b}
+		b.replicas[i] = s
 	}
-	b.stream = b.copies[0]
+	b.stream = b.replicas[0]
 	if err := b.lead(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// lead has the stream lead.
+// lead makes the stream the leader.
 func (b *bench) lead() error {
 	s := b.stream
 	s.lead()
@@ -276,42 +275,42 @@ func (b *bench) lead() error {
 	return nil
 }
 
-// agree has all that was done agreed on, and done by the other copy too.
-func (b *bench) agree() error {
+// commit commits all turns so far and applies them to the follower.
+func (b *bench) commit() error {
 	s := b.stream
-	s.must = true
+	s.mustCommit = true
 	s.commitTurn()
-	if b.copies[0] != nil {
+	if b.replicas[0] != nil {
 		for _, c := range b.changes {
 			if _, err := b.follower().applyEntry(c.index, c.bytes); err != nil {
 				return err
 			}
 		}
-		b.changes, b.telling = nil, true
+		b.changes, b.committing = nil, true
 		err := s.release(s.index)
-		if b.telling = false; err != nil {
+		if b.committing = false; err != nil {
 			return err
 		}
 	}
 	s.publisher.EndBatch()
-	b.sure = len(b.heard)
+	b.numCommitted = len(b.heard)
 	return nil
 }
 
-// follower returns the copy that does not lead.
+// follower returns the replica that does not lead.
 func (b *bench) follower() *Stream {
-	if b.stream == b.copies[0] {
-		return b.copies[1]
+	if b.stream == b.replicas[0] {
+		return b.replicas[1]
 	}
-	return b.copies[0]
+	return b.replicas[0]
 }
 
-// loseLead has another copy lead, or the same one again. The client forgets what it had heard
-// of things that were not agreed on.
+// loseLead makes the leader step down, and elects the other replica or the same one again. The client
+// forgets the messages that depended on uncommitted turns.
 func (b *bench) loseLead(another bool) error {
 	s := b.stream
 	take := s.Messages.(*file.Store).Rollback
-	if b.keeps {
+	if b.skipRollback {
 		take = func() error { return s.Messages.(*file.Store).Release(s.index) }
 	}
 	if err := s.stopLeading(take); err != nil {
@@ -320,6 +319,6 @@ func (b *bench) loseLead(another bool) error {
 	if another {
 		b.stream = b.follower()
 	}
-	b.changes, b.heard = nil, b.heard[:b.sure]
+	b.changes, b.heard = nil, b.heard[:b.numCommitted]
 	return b.lead()
 }

@@ -25,7 +25,7 @@ type refusal struct {
 	seq   uint64 // of the message that it is a duplicate of
 }
 
-// check runs all checks that are possible before a message is stored, in the reference's order.
+// check runs all checks that are possible before a message is stored, in the same order as nats-server.
 // [J-22]
 func (s *Stream) check(p *publication) *refusal {
 	c := s.Config()
@@ -53,7 +53,7 @@ func (s *Stream) check(p *publication) *refusal {
 // checkRecordSize refuses a message that the store, the log of a replicated stream or a control
 // line cannot hold.
 func (s *Stream) checkRecordSize(p *publication, replicated bool) *refusal {
-	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > MaxMessageBytes && replicated {
+	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > maxMessageBytes && replicated {
 		return &refusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
 	}
 	if len(p.subject) > s.Env.Broker.MaxSubject() {
@@ -78,7 +78,7 @@ func tooLarge(p *publication, c *api.StreamConfig) bool {
 	return c.MaxMsgSize >= 0 && len(p.header)+len(p.payload) > int(c.MaxMsgSize)
 }
 
-// transformSubject returns the subject under which the stream takes a message. [J-90]
+// transformSubject returns the subject under which the stream stores a message. [J-90]
 func (s *Stream) transformSubject(subj []byte) []byte {
 	if s.transform != nil {
 		if to, ok := s.transform.Apply(string(subj)); ok {
@@ -91,7 +91,7 @@ func (s *Stream) transformSubject(subj []byte) []byte {
 // admit runs the checks that apply only to a message that will take up storage. An interest stream
 // skips them for a message that no consumer wants.
 func (s *Stream) admit(p *publication) *refusal {
-	if err := s.checkRoom(p); err != nil {
+	if err := s.checkSpace(p); err != nil {
 		return &refusal{err: err}
 	}
 	if p.headers.TTL != nil {
@@ -104,15 +104,15 @@ func (s *Stream) admit(p *publication) *refusal {
 	return nil
 }
 
-// checkRoom adds a message to this turn's usage, or returns the server or account limit that it
+// checkSpace adds a message to this turn's usage, or returns the server or account limit that it
 // would exceed. [J-25]
-func (s *Stream) checkRoom(p *publication) *api.Error {
+func (s *Stream) checkSpace(p *publication) *api.Error {
 	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
-	why := s.refuses(cfg, s.uncounted+size)
+	why := s.checkLimits(cfg, s.uncounted+size)
 	if why != nil && s.staged == nil { // checkBatch has just counted
 		s.appendAccepted()
 		s.countUsage() // the append may have evicted messages
-		why = s.refuses(cfg, size)
+		why = s.checkLimits(cfg, size)
 	}
 	if why == nil {
 		s.uncounted += size
@@ -152,7 +152,7 @@ func (s *Stream) checkHeaders(p *publication, c *api.StreamConfig) *refusal {
 	}
 	if h.ExpectedLastID != nil {
 		s.appendAccepted() // the store may still refuse the last accepted message
-		if last := s.dedupe.Last; string(h.ExpectedLastID) != last {
+		if last := s.dedupe.lastID; string(h.ExpectedLastID) != last {
 			return &refusal{err: api.ErrStreamWrongLastMsgID.With(last), trace: fmt.Sprintf("last msgid mismatch: %q vs %q", h.ExpectedLastID, last)}
 		}
 	}
@@ -198,7 +198,7 @@ func (s *Stream) checkExpected(p *publication) *refusal {
 }
 
 // parseExpected parses an expected sequence. A malformed one becomes MaxUint64, which never matches
-// and appears in traces as it does on the reference.
+// and appears in traces as it does on nats-server.
 func parseExpected(value []byte) uint64 {
 	n, err := strconv.ParseUint(string(value), 10, 64)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // This file implements consumer.Stream and manages a stream's consumers.
 
-// AddConsumer makes a consumer on the stream's goroutine.
+// AddConsumer creates a consumer. Call it on the stream's goroutine.
 func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Consumer, error) {
 	c, err := consumer.New(s, &s.consumerEnv, name, cfg)
 	if err != nil {
@@ -33,10 +33,10 @@ func (s *Stream) register(c *consumer.Consumer) error {
 		return err
 	}
 	if !c.Config().Direct {
-		s.shown.Add(1)
+		s.numVisible.Add(1)
 	}
 	if c.Config().Sourcing {
-		s.feeds++
+		s.numSourcing++
 	}
 	return nil
 }
@@ -70,7 +70,8 @@ func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) 
 	return nil
 }
 
-// RemoveConsumer ends a consumer. One that is deleted loses its state too, after its RemoveMeta.
+// RemoveConsumer closes a consumer. If deleted is set, it also removes the consumer's state; the caller
+// must have called RemoveMeta.
 func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	if !c.Close() {
 		return
@@ -78,10 +79,10 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	delete(s.consumers, c.Name())
 	s.removeFilters(c, c.Filters())
 	if !c.Config().Direct {
-		s.shown.Add(-1)
+		s.numVisible.Add(-1)
 	}
 	if c.Config().Sourcing {
-		s.feeds--
+		s.numSourcing--
 	}
 	if !deleted {
 		return
@@ -89,7 +90,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleted bool) {
 	if !c.IsVolatile() {
 		s.forgetState(c.Name())
 		s.deleted.Add(c.Name())
-		s.must = true
+		s.mustCommit = true
 	}
 	if c.Config().Sourcing {
 		s.releaseSourced(c.Filters())
@@ -120,11 +121,11 @@ func (s *Stream) DeleteConsumers() {
 	s.ending = true
 	for _, c := range s.SortedConsumers() {
 		c.Advise("DELETED", "delete")
-		s.RemoveConsumer(c, false) // its files go with the stream's, all or nothing [J-73]
+		s.RemoveConsumer(c, false) // its files are removed atomically with the stream's [J-73]
 	}
 }
 
-// SortedConsumers returns the consumers by name.
+// SortedConsumers returns the consumers sorted by name.
 func (s *Stream) SortedConsumers() []*consumer.Consumer {
 	return slices.SortedFunc(maps.Values(s.consumers), func(a, b *consumer.Consumer) int { return cmp.Compare(a.Name(), b.Name()) })
 }
@@ -148,7 +149,7 @@ func (s *Stream) Propose(state store.Consumer, ch consumer.Change) (count uint64
 
 // Confirm implements consumer.Stream.
 func (s *Stream) Confirm(reply []byte) {
-	s.must = true
+	s.mustCommit = true
 	s.effects = append(s.effects, effect{kind: effectEmpty, reply: reply})
 }
 
@@ -229,11 +230,11 @@ func (s *Stream) VisibleConsumers() []*consumer.Consumer {
 	return slices.DeleteFunc(s.SortedConsumers(), func(c *consumer.Consumer) bool { return c.Config().Direct })
 }
 
-// Consumer returns the consumer of a name, nil if there is none.
+// Consumer returns the named consumer, or nil if there is none.
 func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[name] }
 
 // WhyOffline returns why a consumer is offline, "" if it is not.
 func (s *Stream) WhyOffline(name string) string { return s.offline[layout.FileName(name)] }
 
 // NumVisible returns the number of consumers that users see. Any goroutine may call it.
-func (s *Stream) NumVisible() int { return int(s.shown.Load()) }
+func (s *Stream) NumVisible() int { return int(s.numVisible.Load()) }

@@ -11,14 +11,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// findDuplicate finds the message that was stored under an id before.
+// findDuplicate returns the sequence of the message that was already stored under id, if any.
 func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
-	s.dedupe.Expire(s.clock.Now())
-	if _, ok := s.dedupe.Find(id, s.clock.Now()); !ok {
+	s.dedupe.expire(s.clock.Now())
+	if _, ok := s.dedupe.findSeq(id, s.clock.Now()); !ok {
 		return 0, false
 	}
 	s.appendAccepted() // it may be from this turn, with no final sequence yet
-	return s.dedupe.Find(id, s.clock.Now())
+	return s.dedupe.findSeq(id, s.clock.Now())
 }
 
 const (
@@ -29,11 +29,11 @@ const (
 
 // saveDedupe saves the message ids of the duplicate window to disk.
 func (s *Stream) saveDedupe() {
-	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isReplicated() { // copies have Mark
+	if s.Dir == "" || s.failed.Load() != nil || s.savedIDs.Load() == s.last || s.isReplicated() { // replicas save them with a Mark
 		return
 	}
-	s.dedupe.Expire(s.clock.Now())
-	m := savedIDs{Seq: s.last, Last: s.dedupe.Last, IDs: s.dedupe.Rows()}
+	s.dedupe.expire(s.clock.Now())
+	m := savedIDs{Seq: s.last, Last: s.dedupe.lastID, IDs: s.dedupe.rows()}
 	if err := s.writeIDs(&m); err != nil {
 		s.Env.Log.Warnf("JetStream stream '%s > %s': save message ids: %v", s.Env.Account.Name(), s.Name, err)
 		return
@@ -80,16 +80,17 @@ func (s *Stream) loadDedupe() (uint64, error) {
 		return 0, nil //nolint:nilerr // they are recovered from the messages
 	}
 	for _, r := range m.IDs {
-		s.dedupe.Remember(r.ID, r.Seq, r.At)
+		s.dedupe.add(r.ID, r.Seq, r.At)
 	}
-	s.dedupe.Last = m.Last
+	s.dedupe.lastID = m.Last
 	return m.Seq, nil
 }
 
-// recoverDedupe restores the ids in the duplicate window and that of the last message, from the
-// saved ids and from the messages stored after them. It fails only for a shortage that passes.
+// recoverDedupe restores the ids in the duplicate window and that of the last message, from the saved
+// ids and from the messages stored after them. It fails only on a temporary resource shortage
+// (vfs.Short).
 func (s *Stream) recoverDedupe(now int64) error {
-	s.dedupe = msgIDs{Window: s.Config().Duplicates}
+	s.dedupe = msgIDs{window: s.Config().Duplicates}
 	known, err := s.loadDedupe()
 	s.savedIDs.Store(known)
 	state := s.Messages.State()
@@ -97,10 +98,10 @@ func (s *Stream) recoverDedupe(now int64) error {
 		return err
 	}
 	last, err := s.lastID()
-	if s.dedupe.Last = last; err != nil || s.dedupe.Window <= 0 {
+	if s.dedupe.lastID = last; err != nil || s.dedupe.window <= 0 {
 		return err
 	}
-	for seq := max(known+1, s.Messages.SeqByTime(now-int64(s.dedupe.Window))); seq <= state.LastSeq; seq++ {
+	for seq := max(known+1, s.Messages.SeqByTime(now-int64(s.dedupe.window))); seq <= state.LastSeq; seq++ {
 		at, err := s.Messages.Next(nil, seq, &s.scratch)
 		if vfs.Short(err) {
 			return err
@@ -110,28 +111,29 @@ func (s *Stream) recoverDedupe(now int64) error {
 		}
 		seq = at
 		if id := protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id"); err == nil && len(id) > 0 {
-			s.dedupe.Remember(string(id), seq, s.scratch.Time)
+			s.dedupe.add(string(id), seq, s.scratch.Time)
 		}
 	}
-	s.dedupe.Last = last
+	s.dedupe.lastID = last
 	return nil
 }
 
-// rewindIDs resets s.last and forgets the ids of the rolled-back messages behind it.
+// rewindIDs resets s.last and forgets the ids of the rolled-back messages after it.
 func (s *Stream) rewindIDs(last uint64) {
 	before := s.last
 	s.last = last
-	s.dedupe.Undo(s.last)
+	s.dedupe.removeAfter(s.last)
 	if s.last == before {
 		return
 	}
-	s.dedupe.Last, _ = s.lastID()                // after an error the window may have it
-	if id := s.dedupe.FindID(s.last); id != "" { // the message itself may be gone
-		s.dedupe.Last = id
+	s.dedupe.lastID, _ = s.lastID()              // on error, the duplicate window may still have it
+	if id := s.dedupe.findID(s.last); id != "" { // the message itself may be gone
+		s.dedupe.lastID = id
 	}
 }
 
-// lastID returns the id of the last message, "" if it has none or is gone. It fails only for a shortage.
+// lastID returns the id of the last message, "" if it has none or is gone. It fails only on a temporary
+// resource shortage.
 func (s *Stream) lastID() (string, error) {
 	if err := s.Messages.Load(s.Messages.State().LastSeq, &s.scratch); err != nil {
 		return "", vfs.Shortage(err)

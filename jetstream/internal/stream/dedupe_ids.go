@@ -1,4 +1,3 @@
-// Package dedupe remembers the ids of messages, so that none is stored twice.
 package stream
 
 // Hot path.
@@ -9,13 +8,13 @@ import (
 	"time"
 )
 
-// msgIDs are the ids of messages within a window of time. [J-23]
+// msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. [J-23]
 type msgIDs struct {
-	Window time.Duration
+	window time.Duration
 	ids    map[string]seenID
-	order  []agedID // by time; entries of ids that were replaced are passed over
+	order  []agedID // by time; entries of ids that were replaced are skipped
 	head   int
-	Last   string // id of the last message that has a sequence, "" if it has none
+	lastID string // id of the last message that has a sequence, "" if it has none
 }
 
 type seenID struct {
@@ -28,9 +27,9 @@ type agedID struct {
 	at int64
 }
 
-// Remember notes an id.
-func (d *msgIDs) Remember(id string, seq uint64, now int64) {
-	if d.Window <= 0 || id == "" {
+// add records the id of the message at seq. now is in Unix nanoseconds.
+func (d *msgIDs) add(id string, seq uint64, now int64) {
+	if d.window <= 0 || id == "" {
 		return
 	}
 	if d.ids == nil {
@@ -40,30 +39,29 @@ func (d *msgIDs) Remember(id string, seq uint64, now int64) {
 	d.order = append(d.order, agedID{id, now})
 }
 
-// RememberAll remembers the ids of messages that were stored elsewhere, in the order of their sequences.
-func (d *msgIDs) RememberAll(rows []idRow) {
+// addAll records the ids of messages that were stored elsewhere, in sequence order.
+func (d *msgIDs) addAll(rows []idRow) {
 	slices.SortStableFunc(rows, func(a, b idRow) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, r := range rows {
-		d.Expire(r.At)
-		d.Remember(r.ID, r.Seq, r.At)
-		d.Last = r.ID
+		d.expire(r.At)
+		d.add(r.ID, r.Seq, r.At)
+		d.lastID = r.ID
 	}
 }
 
-// Set corrects the sequence of an id that was just added.
-func (d *msgIDs) Set(id string, seq uint64) {
+// setSeq corrects the sequence of an id that was just added.
+func (d *msgIDs) setSeq(id string, seq uint64) {
 	if s, ok := d.ids[id]; ok {
 		s.seq = seq
 		d.ids[id] = s
 	}
 }
 
-// Remove forgets an id whose message was not stored after all.
-func (d *msgIDs) Remove(id string) { delete(d.ids, id) }
+// remove forgets an id whose message was not stored after all.
+func (d *msgIDs) remove(id string) { delete(d.ids, id) }
 
-// Undo forgets the ids of messages behind the last one, which were not stored
-// after all.
-func (d *msgIDs) Undo(last uint64) {
+// removeAfter forgets the ids of the messages after sequence last, which were rolled back.
+func (d *msgIDs) removeAfter(last uint64) {
 	for id, s := range d.ids {
 		if s.seq == 0 || s.seq > last {
 			delete(d.ids, id)
@@ -71,18 +69,18 @@ func (d *msgIDs) Undo(last uint64) {
 	}
 }
 
-// Find returns the sequence stored under an id within the window.
-func (d *msgIDs) Find(id []byte, now int64) (uint64, bool) {
+// findSeq returns the sequence stored under an id within the window.
+func (d *msgIDs) findSeq(id []byte, now int64) (uint64, bool) {
 	s, ok := d.ids[string(id)]
-	if !ok || now-s.at >= int64(d.Window) {
+	if !ok || now-s.at >= int64(d.window) {
 		return 0, false
 	}
 	return s.seq, true
 }
 
-// Expire forgets what is older than the window.
-func (d *msgIDs) Expire(now int64) {
-	for d.head < len(d.order) && now-d.order[d.head].at >= int64(d.Window) {
+// expire forgets the ids that are older than the window.
+func (d *msgIDs) expire(now int64) {
+	for d.head < len(d.order) && now-d.order[d.head].at >= int64(d.window) {
 		a := d.order[d.head]
 		d.order[d.head] = agedID{}
 		d.head++
@@ -96,16 +94,16 @@ func (d *msgIDs) Expire(now int64) {
 	}
 }
 
-// idRow is an id with its message.
+// idRow is a message id with the sequence and time of its message.
 type idRow struct {
 	ID  string `json:"id"`
 	Seq uint64 `json:"seq"`
 	At  int64  `json:"at"` // Unix nanoseconds
 }
 
-// Rows returns all ids, the oldest first.
-func (d *msgIDs) Rows() (list []idRow) {
-	listed := make(map[string]bool, len(d.ids)) // one that was taken back may have come again at the same time
+// rows returns all ids, the oldest first.
+func (d *msgIDs) rows() (list []idRow) {
+	listed := make(map[string]bool, len(d.ids)) // a rolled-back id may have been added again with the same time
 	for _, a := range d.order[d.head:] {
 		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
 			listed[a.id] = true
@@ -115,8 +113,8 @@ func (d *msgIDs) Rows() (list []idRow) {
 	return list
 }
 
-// FindID returns the id of a message, "" if it is not known.
-func (d *msgIDs) FindID(seq uint64) string {
+// findID returns the id of a message, "" if it is not known.
+func (d *msgIDs) findID(seq uint64) string {
 	for id, known := range d.ids {
 		if known.seq == seq {
 			return id
@@ -125,8 +123,8 @@ func (d *msgIDs) FindID(seq uint64) string {
 	return ""
 }
 
-// savedIDs is what is remembered of ids over a restart, so that no messages
-// have to be read for them: those up to a sequence. [J-74]
+// savedIDs is the on-disk form of the message ids up to a sequence. It saves reading those messages
+// after a restart. [J-74]
 type savedIDs struct {
 	Seq  uint64  `json:"seq"`
 	Last string  `json:"last,omitempty"`

@@ -1,4 +1,3 @@
-// Package direct answers direct gets, which read a stream's store outside its goroutine.
 package stream
 
 import (
@@ -13,15 +12,15 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// DirectQueueGroup makes a mirror share the requests for its origin, and copies those for their stream.
+// DirectQueueGroup is the queue group in which a stream's replicas and mirrors share its direct gets.
 const DirectQueueGroup = "_sys_"
 
-// maxMulti bounds the subjects that one request may have resolved. [J-20]
-const maxMulti = 1024
+// maxMultiLast bounds the subjects that one request may have resolved. [J-20]
+const maxMultiLast = 1024
 
 // DirectRequest is a direct get as a client has sent it.
 type DirectRequest struct {
-	Last   []byte `json:"last,omitempty"` // from the subject: the last message of this one
+	Last   []byte `json:"last,omitempty"` // the subject whose last message is wanted, if the request's subject names one
 	Reply  []byte `json:"reply"`
 	Header []byte `json:"header,omitempty"`
 	Body   []byte `json:"body,omitempty"`
@@ -29,7 +28,7 @@ type DirectRequest struct {
 	Needs core.Position `json:"needs"`
 }
 
-// DirectGet is a direct get on its way to a worker.
+// DirectGet is a direct get that is queued for a worker. It reads the store outside the stream's goroutine.
 type DirectGet struct {
 	DirectRequest
 	Stream *Stream
@@ -50,12 +49,12 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 	}
 	var q api.MsgGetRequest
 	if why := g.parse(&q); why != "" {
-		g.status(p, why)
+		g.sendStatus(p, why)
 		return true
 	}
 	switch {
 	case len(q.MultiLast) > 0:
-		g.sendLastOnes(p, &q)
+		g.sendMultiLast(p, &q)
 	case q.Batch > 0:
 		g.sendBatch(p, &q)
 	default:
@@ -66,7 +65,7 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 
 func (g *DirectGet) hasNeeds() bool { return g.Needs != core.Position{} }
 
-// parse reads the request and says what is wrong with it.
+// parse decodes the request into q. It returns the status line for an invalid request, or "".
 func (g *DirectGet) parse(q *api.MsgGetRequest) string {
 	if api.CheckLevel(protocol.HeaderValue(g.Header, api.RequiredLevelHeader)) != nil {
 		return "412 Required Api Level"
@@ -93,9 +92,9 @@ func (g *DirectGet) parse(q *api.MsgGetRequest) string {
 }
 
 // Fail answers with an error of the server.
-func (g *DirectGet) Fail(p *core.Publisher, err error) { g.status(p, "500 "+err.Error()) }
+func (g *DirectGet) Fail(p *core.Publisher, err error) { g.sendStatus(p, "500 "+err.Error()) }
 
-// Refuse ends a get that no replica can answer now. Clients take the status for "no responders".
+// Refuse ends a get that no replica can answer now. Clients treat the status as "no responders".
 func (g *DirectGet) Refuse(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
@@ -103,7 +102,7 @@ func (g *DirectGet) Refuse(p *core.Publisher) {
 	}
 }
 
-func (g *DirectGet) status(p *core.Publisher, line string) { g.publish(p, statusHeader(line), nil) }
+func (g *DirectGet) sendStatus(p *core.Publisher, line string) { g.publish(p, statusHeader(line), nil) }
 
 func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }
 
@@ -120,48 +119,48 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	err := FindMessage(g.Stream.Messages, q, &rec)
-	if g.Stream.AwaitCommitted() != nil { // it may have been taken back
+	if g.Stream.AwaitCommitted() != nil { // it may have been rolled back
 		err = FindMessage(g.Stream.Messages, q, &rec)
 	}
 	if failure := store.ReadFailure(err); failure != nil {
-		g.status(p, "500 "+failure.Error())
+		g.sendStatus(p, "500 "+failure.Error())
 		return
 	}
 	if err != nil {
-		g.status(p, "404 Message Not Found")
+		g.sendStatus(p, "404 Message Not Found")
 		return
 	}
 	g.send(p, q, &rec, "")
 }
 
-// send sends a message, with more headers behind those that all have.
+// send sends a message, with the header lines in more after the standard ones.
 func (g *DirectGet) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Record, more string) {
 	var header []byte
 	if !q.NoHeaders {
-		header = AppendStoredHeader(nil, g.Stream.Name, rec)
+		header = appendStoredHeader(nil, g.Stream.Name, rec)
 		header = append(header[:len(header)-2], more+"\r\n"...)
 	}
 	g.publish(p, header, rec.Payload)
 }
 
-// byteBudget returns what one request may be sent.
-func byteBudget(q *api.MsgGetRequest) int {
+// directByteBudget returns how many bytes may be sent in response to a request.
+func directByteBudget(q *api.MsgGetRequest) int {
 	if q.MaxBytes > 0 {
 		return q.MaxBytes
 	}
 	return defaultDirectBytes
 }
 
-// defaultDirectBytes is what may be pending for a client.
+// defaultDirectBytes is the budget of a request without max_bytes: as much as may be pending for a client.
 const defaultDirectBytes = 64 << 20
 
-// sendBatch sends messages in a row. [J-20]
+// sendBatch sends consecutive messages. [J-20]
 func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
-	s, f := g.Stream, filterOf(q)
+	s, f := g.Stream, requestFilter(q)
 	var rec store.Record
-	last, left, room := uint64(0), q.Batch, byteBudget(q)
-	from := startSeq(s.Messages, q)
-	for left > 0 && room > 0 {
+	last, left, budget := uint64(0), q.Batch, directByteBudget(q)
+	from := requestStartSeq(s.Messages, q)
+	for left > 0 && budget > 0 {
 		seq, err := s.Messages.Next(f, from, &rec)
 		if errors.Is(err, store.ErrLost) {
 			from = seq + 1
@@ -176,52 +175,52 @@ func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", s.Messages.NumPending(f, seq+1), last))
 		last, from = seq, seq+1
 		left--
-		room -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)
+		budget -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)
 	}
 	if last == 0 {
-		g.status(p, "404 Message Not Found")
+		g.sendStatus(p, "404 Message Not Found")
 		return
 	}
-	g.status(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d", s.Messages.NumPending(f, from), last))
+	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d", s.Messages.NumPending(f, from), last))
 }
 
-// endUnreadable ends an answer of several messages with an error if one cannot be read at the moment,
-// and reports whether it has.
+// endUnreadable ends a multi-message response with an error status if err is a temporary read failure,
+// and reports whether it did.
 func (g *DirectGet) endUnreadable(p *core.Publisher, err error) bool {
 	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
 	if unreadable {
-		g.status(p, "500 "+store.ErrUnreadable.Error())
+		g.sendStatus(p, "500 "+store.ErrUnreadable.Error())
 	}
 	return unreadable
 }
 
-// sendLastOnes sends the last message of each subject.
-func (g *DirectGet) sendLastOnes(p *core.Publisher, q *api.MsgGetRequest) {
+// sendMultiLast sends the last message of each subject.
+func (g *DirectGet) sendMultiLast(p *core.Publisher, q *api.MsgGetRequest) {
 	s := g.Stream
 	upTo := q.UpToSeq
 	if q.UpToTime != nil {
 		upTo = s.Messages.SeqByTime(store.Nanos(*q.UpToTime))
 		if upTo <= max(s.Messages.State().FirstSeq, 1) {
-			g.status(p, "404 No Results")
+			g.sendStatus(p, "404 No Results")
 			return
 		}
 		upTo--
 	}
 	last := s.Messages.State().LastSeq
-	if upTo > last { // a copy that has not got there yet
-		g.status(p, "404 No Results")
+	if upTo > last { // this replica has not reached upTo yet
+		g.sendStatus(p, "404 No Results")
 		return
 	}
 	if upTo == 0 {
 		upTo = last
 	}
-	seqs, ok := s.Messages.LastSeqs(store.NewFilter(q.MultiLast...), upTo, maxMulti)
+	seqs, ok := s.Messages.LastSeqs(store.NewFilter(q.MultiLast...), upTo, maxMultiLast)
 	if !ok {
-		g.status(p, "413 Too Many Results")
+		g.sendStatus(p, "413 Too Many Results")
 		return
 	}
 	if len(seqs) == 0 {
-		g.status(p, "404 No Results")
+		g.sendStatus(p, "404 No Results")
 		return
 	}
 	for len(seqs) > 0 && seqs[0] < q.Seq {
@@ -237,9 +236,9 @@ func (g *DirectGet) sendLastOnes(p *core.Publisher, q *api.MsgGetRequest) {
 func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint64, n int, upTo uint64) {
 	s := g.Stream
 	var rec store.Record
-	last, room, sent := uint64(0), byteBudget(q), 0
+	last, budget, sent := uint64(0), directByteBudget(q), 0
 	for i, seq := range seqs {
-		if sent >= n || room <= 0 {
+		if sent >= n || budget <= 0 {
 			break
 		}
 		sent++
@@ -250,9 +249,9 @@ func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint
 		}
 		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", len(seqs)-i-1, last))
 		last = seq
-		room -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)
+		budget -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)
 	}
-	g.status(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\nNats-UpTo-Sequence: %d", len(seqs)-sent, last, upTo))
+	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\nNats-UpTo-Sequence: %d", len(seqs)-sent, last, upTo))
 }
 
 // HaveSame reports whether a mirror has the messages of its origin and no others.

@@ -5,8 +5,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 )
 
-// Diverter sees each publish before the stream does, and reports whether it takes it away. m is
-// valid during the call only. again is set for one that PutBack has brought.
+// Diverter sees each publish before the stream does, and reports whether it takes the publish. m is
+// valid during the call only. again is set for a publish that PutBack has requeued.
 type Diverter func(m catchup.Publish, again bool) bool
 
 // Divert installs a Diverter, nil for none. [JC-40]
@@ -21,7 +21,7 @@ func (s *Stream) isDiverted(it *item) bool {
 	return (it.trace == nil || !it.trace.Only()) && s.divert(m, it.again)
 }
 
-// PutBack queues publishes that were diverted, ahead of all that have come since.
+// PutBack queues publishes that were diverted, in front of all that have arrived since.
 func (sm *StateMachine) PutBack(list []catchup.Publish) {
 	b, items := sm.stream.inbox, make([]item, len(list))
 	b.mu.Lock()

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// countDropped counts messages of the account that the stream discards; subject is that of
-// one of them, nil for not known.
+// countDropped counts messages of the account that the stream discards; subject is the subject of one
+// of them, or nil if unknown.
 func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 	s.Env.Account.Drop(r, n, func() drops.Example {
 		x := drops.Example{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
@@ -22,7 +22,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 
 // countRefused counts a message that is not stored. A nil why means a duplicate.
 func (s *Stream) countRefused(p *publication, why *api.Error) {
-	if !p.only {
+	if !p.traceOnly {
 		s.countDropped(events.DropReason(why), 1, p.subject)
 	}
 }
@@ -39,7 +39,7 @@ func (s *Stream) countUnstored(r *store.Record, o *owner) {
 	s.countDropped(events.StoreDropReason(r.Err), 1, r.Subject)
 }
 
-// countEvicted counts the messages that limits removed to make room for recs. One replaced by a
+// countEvicted counts the messages that limits removed to make space for recs. One replaced by a
 // newer message on its subject does not count.
 func (s *Stream) countEvicted(recs []store.Record) {
 	n, subject := 0, []byte(nil)

@@ -15,7 +15,7 @@ var ErrStreamGone = errors.New("stream is gone")
 
 // effect is something that a turn sends once it is durable, and never earlier. [J-60]
 type effect struct {
-	reply []byte // where to; empty for nowhere
+	reply []byte // reply subject; empty for none
 	kind  effectKind
 
 	// Of a publish.
@@ -46,14 +46,14 @@ const (
 	effectMessage                     // message
 )
 
-// message is an outgoing message, held until the changes it depends on are agreed on.
+// message is an outgoing message, held until the changes it depends on are committed.
 type message struct{ to, reply, shown, header, payload []byte }
 
-// outcome holds the effects of a turn until its index is agreed on.
+// outcome holds the effects of a turn until its index is committed.
 type outcome struct {
 	index     uint64
-	readIndex uint64 // that has to be confirmed too, 0 for none
-	last      uint64 // sequence
+	readIndex uint64 // read index request that must be confirmed too, 0 for none
+	last      uint64 // the stream's last sequence after the turn
 	notes     []note
 	turnMemory
 	chunks [][]byte // of the inbox, which effects point to
@@ -70,7 +70,7 @@ const (
 	keptEffects = 4096 // larger ones are not kept
 )
 
-// finishEffects sends the turn's effects, or queues them if the turn is not agreed on yet.
+// finishEffects sends the turn's effects, or queues them if the turn is not committed yet.
 func (s *Stream) finishEffects() {
 	if s.hasRead && s.isLeading() {
 		s.readIndex = s.log.ReadIndex()
@@ -92,7 +92,7 @@ func (s *Stream) finishEffects() {
 	s.effects = s.effects[:0]
 }
 
-// release makes the leader's turns up to an agreed index final: it writes their notes, sends their
+// release finalizes the leader's turns up to a committed index: it writes their notes, sends their
 // effects and releases them in the store.
 func (s *Stream) release(index uint64) error {
 	for i := range s.waiting {
@@ -102,17 +102,17 @@ func (s *Stream) release(index uint64) error {
 			}
 		}
 	}
-	agreed, last := s.committed, s.lastCommitted
+	committed, last := s.committed, s.lastCommitted
 	s.noteCommitted(index)
 	s.publisher.EndBatch() // the journal has it, so replies need not wait for the file
 	if err := s.FileStore().Release(index); err != nil {
-		s.committed, s.lastCommitted = agreed, last
+		s.committed, s.lastCommitted = committed, last
 		return err
 	}
 	return nil
 }
 
-// noteCommitted records that all turns up to index are agreed on. It sends their effects and wakes the
+// noteCommitted records that all turns up to index are committed. It sends their effects and wakes the
 // consumers.
 func (s *Stream) noteCommitted(index uint64) {
 	s.committed = index
@@ -123,7 +123,8 @@ func (s *Stream) noteCommitted(index uint64) {
 	}
 }
 
-// finishWaiting sends what the oldest turns have to say, as far as they are agreed on and confirmed.
+// finishWaiting sends the effects of the waiting turns, oldest first, as far as they are committed and
+// their read index is confirmed.
 func (s *Stream) finishWaiting() {
 	for len(s.waiting) > 0 {
 		o := &s.waiting[0]
@@ -134,7 +135,7 @@ func (s *Stream) finishWaiting() {
 			s.finishEffect(&o.effects[i], nil)
 		}
 		s.lastCommitted = o.last
-		s.inbox.takeBack(o.chunks)
+		s.inbox.recycle(o.chunks)
 		if len(s.spare) < keptTurns && cap(o.effects) <= keptEffects && cap(o.recs) <= keptEffects {
 			clear(o.effects)
 			clear(o.recs)
@@ -155,7 +156,7 @@ func (s *Stream) finishEffect(e *effect, err error) {
 	}
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
-		if subj, header, payload := s.republish.Apply(s.Name, e.record, e.seq); s.Env.Broker.Outgrows(e.record.Subject, subj) {
+		if subj, header, payload := s.republish.apply(s.Name, e.record, e.seq); s.Env.Broker.Outgrows(e.record.Subject, subj) {
 			s.countDropped(drops.SubjectTooLong, 1, e.record.Subject)
 		} else if subj != nil {
 			s.SendNow(subj, nil, nil, header, payload)

@@ -1,4 +1,3 @@
-// Package entry defines what the copies of a stream agree on: one entry for each turn of its leader.
 package stream
 
 import (
@@ -13,9 +12,9 @@ import (
 )
 
 // note is state of a replicated stream that is not in its store. The store has the messages and the
-// positions of consumers. Notes carry the rest, and are agreed on with the changes of their turn:
+// positions of consumers. Notes carry everything else, and are committed with the changes of their turn:
 // configurations, which are files beside the store, and the ids of messages that no consumer
-// wanted. An entry of the stream's log is
+// wanted. Each turn of the leader is one entry of the stream's log:
 //
 //	version 1 | notes: n, (kind 1, ...)... | changes of the store
 //
@@ -34,12 +33,12 @@ type note struct {
 // noteKind is what a note is about.
 type noteKind byte
 
-// The kinds.
+// The kinds of notes.
 const (
-	noteConsumer noteKind = 1 + iota // its configuration
-	noteID                           // of a message that nobody wanted
-	noteConfig                       // the stream's
-	noteTotals                       // of the leader's copy after this entry, for the others to compare
+	noteConsumer noteKind = 1 + iota // a consumer's configuration
+	noteID                           // the id of a message that no consumer wanted
+	noteConfig                       // the stream's configuration
+	noteTotals                       // the leader's totals after this entry, for followers to compare
 )
 
 const (
@@ -89,7 +88,7 @@ func encodeEntry(notes []note, changes []byte) ([]byte, error) {
 	return append(b, changes...), nil
 }
 
-// ParseEntry splits an entry. The changes are a part of it.
+// ParseEntry splits an entry into its notes and the store's changes, which alias b.
 func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 	v := store.Varints{Rest: b}
 	if v.Byte() != entryVersion {
@@ -128,8 +127,8 @@ func ParseEntry(b []byte) (notes []note, changes []byte, err error) {
 	return notes, v.Rest, nil
 }
 
-// idsInEntry returns the ids in notes: those of messages skipped for lack of interest.
-func idsInEntry(notes []note) (list []idRow) {
+// idsInNotes returns the ids in notes: those of messages skipped for lack of interest.
+func idsInNotes(notes []note) (list []idRow) {
 	for _, n := range notes {
 		if n.Kind == noteID {
 			list = append(list, n.ID)
@@ -138,11 +137,11 @@ func idsInEntry(notes []note) (list []idRow) {
 	return list
 }
 
-// packBytes is roughly how many bytes of notes Pack puts into an entry.
+// packBytes is roughly how many bytes of notes packNotes puts into an entry.
 const packBytes = 256 << 10
 
-// packNotes returns an entry with some notes of a long list, and where the next ones begin: 0 if
-// there are no more.
+// packNotes encodes about packBytes of notes, starting at from, as an entry. next is the index of the
+// first note that is left, or 0 if there is none.
 func packNotes(notes []note, from int) (text []byte, next int, err error) {
 	size, to := 0, from
 	for ; to < len(notes) && size < packBytes; to++ {

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// An entry of a stream's log comes from another server: it is as it was, or refused.
+// Log entries come from other servers. Any input is either rejected or survives a round trip.
 func FuzzEntry(f *testing.F) {
 	whole, err := encodeEntry([]note{
 		{Kind: noteConsumer, Consumer: layout.ConsumerNote{Name: "C", Passing: true, Text: []byte(`{"name":"C"}`)}},

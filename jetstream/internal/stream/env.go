@@ -20,7 +20,7 @@ type Env struct {
 	Log      core.Logger
 	Interest *consumer.Interest // of the push consumers of all streams
 	Batches  *OpenBatches       // of all streams
-	Readers  *source.Readers    // of the account's copies
+	Readers  *source.Readers    // of the account's mirrors and sources
 	Host     Host
 	// Halted is called, unless nil, when a panic has ended an unreplicated stream. It must not wait.
 	Halted func(s *Stream)
@@ -44,9 +44,9 @@ type Host interface {
 // OpenBatches counts the batches that are open.
 type OpenBatches struct{ Atomic, Fast atomic.Int64 }
 
-// Options are those that all streams of a server have in common.
+// Options are the settings that all streams of a server share.
 type Options struct {
-	// FS is where file streams are, Wall reads the time of day in Unix nanoseconds.
+	// FS holds the file streams. Wall returns the time of day in Unix nanoseconds.
 	FS   vfs.FS
 	Wall func(time.Time) int64
 	// SyncAlways syncs every commit before it is acknowledged. [J-62]
@@ -60,13 +60,13 @@ type Options struct {
 	Domain string
 	// FullAddresses puts the domain and account into acknowledgement subjects.
 	FullAddresses bool
-	// Lifecycle reports what becomes of traced messages after they are stored.
+	// Lifecycle enables events about what happens to traced messages after they are stored.
 	Lifecycle bool
-	// MaxPayload is the server's, in bytes.
+	// MaxPayload is the server's max_payload, in bytes.
 	MaxPayload int64
-	// MaxBufferedMsgs and MaxBufferedBytes bound what waits for one stream. [J-30]
+	// MaxBufferedMsgs and MaxBufferedBytes bound the inbox of each stream. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
-	// Limits are those of atomic batches.
+	// Limits bound atomic batches.
 	Limits BatchLimits
 }
 

@@ -25,11 +25,11 @@ type erased struct {
 	index atomic.Uint64 // of the last entry that erases a message; 0 once it is taken
 
 	mu     sync.Mutex  // guards the fields below, and sweepFile
-	looked bool        // for sweepFile, since the stream was opened
-	sweep  *file.Sweep // nil if none is due; only Upkeep advances it
+	looked bool        // sweepFile has been looked for since the stream was opened
+	sweep  *file.Sweep // nil if none is due; only RunMaintenance advances it
 }
 
-// noteErasures notes the index of an agreed entry if its changes erase a message.
+// noteErasures notes the index of a committed entry if its changes erase a message.
 func (s *Stream) noteErasures(index uint64, changes []byte) {
 	if format.Erases(changes) {
 		s.maintenance.erased.index.Store(index)
@@ -84,7 +84,7 @@ func (s *Stream) sweepIfDue() {
 	if pass == nil {
 		return
 	}
-	s.maintenance.pace.NoteActive()
+	s.maintenance.pace.noteActive()
 	done, err := s.FileStore().Sweep(pass)
 	if !errors.Is(err, store.ErrUncommitted) {
 		s.logFailure(err) // the next tick tries again

@@ -40,7 +40,7 @@ func (s *Stream) expire() {
 		s.expireOne(seq, c) // after the timer is set: a marker may move it up
 	}
 	if len(due) > 0 {
-		s.must = true
+		s.mustCommit = true
 		s.messagesRemoved(before)
 	}
 }
@@ -64,7 +64,7 @@ func (s *Stream) expireOne(seq uint64, c *api.StreamConfig) {
 // storeDeleteMarker stores a marker for a subject whose last message has expired.
 func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
 	header := fmt.Sprintf(api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
-	s.must = true
+	s.mustCommit = true
 	s.recs = append(s.recs, store.Record{Time: s.nextTime(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
 	s.owners = append(s.owners, owner{})
 	s.last++

@@ -17,7 +17,7 @@ const (
 	fastAckBudget    = 500
 )
 
-// fastBatch is a batch whose messages are stored as they come.
+// fastBatch is a batch whose messages are stored as they arrive.
 type fastBatch struct {
 	id    string
 	next  uint64 // sequence in the batch
@@ -29,7 +29,7 @@ type fastBatch struct {
 
 func (s *Stream) isFastBatch(reply []byte) bool { return bytes.HasSuffix(reply, headers.FastSuffix) }
 
-// handleFast takes one message of a fast batch. [J-102]
+// handleFast handles one message of a fast batch. [J-102]
 func (s *Stream) handleFast(p *publication) {
 	s.appendAccepted()
 	if len(p.header) > 0 {
@@ -40,7 +40,7 @@ func (s *Stream) handleFast(p *publication) {
 		s.refuse(p, &refusal{err: why})
 		return
 	}
-	if p.only {
+	if p.traceOnly {
 		if r.Op == headers.FastPing || r.Op == headers.FastEnd {
 			s.finishTraced(p, trace.Outcome{})
 			return
@@ -191,7 +191,7 @@ func (s *Stream) ackFast(p *publication, seq uint64, b *fastBatch) {
 
 // respondWhenDurable replies with body once the turn is durable.
 func (s *Stream) respondWhenDurable(p *publication, body string) {
-	s.must = true
+	s.mustCommit = true
 	reply := bytes.Clone(p.reply)
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
@@ -203,6 +203,6 @@ func (s *Stream) respondWhenDurable(p *publication, body string) {
 // endFast acknowledges the whole batch.
 func (s *Stream) endFast(p *publication, b *fastBatch) {
 	s.closeFast(b)
-	s.must = true
+	s.mustCommit = true
 	s.finish(p, &effect{kind: effectStored, seq: b.last, batch: b.id, count: b.count}, trace.Outcome{})
 }

@@ -27,7 +27,7 @@ func (s *Stream) halt() {
 	s.inbox.close()
 	s.unsubscribe()
 	s.effects, s.waiting = nil, nil
-	// What follows only lets go, but on state that may be broken.
+	// The steps below only release resources, but their state may be corrupt, so each is guarded.
 	release := func(f func()) { _ = s.publisher.Guard("halted JetStream stream", s.Name, f) }
 	for _, c := range s.consumers {
 		release(func() { c.EndPulls("409 Server Shutdown", true) })
@@ -39,8 +39,8 @@ func (s *Stream) halt() {
 	release(s.closeBatches)
 	s.publisher.EndBatch()
 	switch {
-	case s.giveUp != nil:
-		s.giveUp(s.halted) // another replica leads, and this one is reopened like any that has failed
+	case s.stepDown != nil:
+		s.stepDown(s.halted) // another replica leads, and this one is reopened like any that has failed
 	case s.Env.Halted != nil:
 		s.Env.Halted(s)
 	}

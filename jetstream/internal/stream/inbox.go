@@ -26,9 +26,9 @@ type item struct {
 
 	// For a message from an origin: the attempt that it belongs to, and whether it is the reply to the
 	// consumer create request.
-	source  *source.Source
-	attempt string
-	answer  bool
+	source   *source.Source
+	attempt  string
+	response bool
 
 	// Of a traced publish: its recorder, held for this stream, and the
 	// stream's event in it.
@@ -45,7 +45,7 @@ type itemKind uint8
 const (
 	itemPublish  itemKind = iota // a message for the stream
 	itemConsumer                 // a message for a consumer
-	itemSource                   // from a stream that this one copies from
+	itemSource                   // a message from the origin of a mirror or source
 	itemCall                     // run call
 )
 
@@ -70,7 +70,7 @@ type inbox struct {
 	ready              chan struct{}
 	maxItems, maxBytes int // of publishes; see limitOf
 
-	throttleOnce sync.Once // makes throttle, which most streams never need
+	throttleOnce sync.Once // creates throttle, which most streams never need
 	throttle     *Throttle // of the publishers on this server
 
 	mu       sync.Mutex // guards the fields below
@@ -88,7 +88,7 @@ func newInbox(maxItems, maxBytes int) *inbox {
 	return &inbox{ready: make(chan struct{}, 1), maxItems: maxItems, maxBytes: maxBytes}
 }
 
-// push copies it into the inbox, wakes the stream's goroutine, and reports whether there was room.
+// push copies an item into the inbox, wakes the stream's goroutine, and reports whether there was space.
 func (b *inbox) push(it item) bool { return b.enqueue(it, false) }
 
 // enqueue is like push. If later is set, the caller promises to call Stream.Work, and the goroutine
@@ -101,7 +101,7 @@ func (b *inbox) enqueue(it item, later bool) bool {
 		return false
 	}
 	if n > 0 {
-		mem := b.roomLocked(n)
+		mem := b.allocLocked(n)
 		it.subject, mem = copyInto(it.subject, mem)
 		it.reply, mem = copyInto(it.reply, mem)
 		it.header, mem = copyInto(it.header, mem)
@@ -135,8 +135,8 @@ func copyInto(b, mem []byte) (kept, rest []byte) {
 	return mem[:n:n], mem[n:]
 }
 
-// roomLocked returns n bytes of a block.
-func (b *inbox) roomLocked(n int) []byte {
+// allocLocked returns n bytes of a block.
+func (b *inbox) allocLocked(n int) []byte {
 	last := len(b.chunks) - 1
 	if last < 0 || cap(b.chunks[last])-len(b.chunks[last]) < n {
 		var c []byte
@@ -168,8 +168,7 @@ type work struct {
 	chunks [][]byte
 }
 
-// takeAll returns everything that waits. The memory of the turn before is handed
-// back for reuse.
+// takeAll returns everything that waits. t is the previous turn's memory, which is reused.
 func (b *inbox) takeAll(t work) work { return b.take(t, math.MaxInt) }
 
 // take is takeAll for the oldest items that fit into maxBytes, and at least one.
@@ -213,8 +212,8 @@ func (b *inbox) takeLocked(t work) work {
 	return work{items, chunks}
 }
 
-// takeBack returns unreferenced blocks to the free list.
-func (b *inbox) takeBack(chunks [][]byte) {
+// recycle returns unreferenced blocks to the free list.
+func (b *inbox) recycle(chunks [][]byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.keepLocked(chunks)

@@ -2,8 +2,8 @@ package stream
 
 import "testing"
 
-// A burst is over, and only a heartbeat comes now and then, as it does to a stream that
-// copies another one: the memory of the burst is given back. [J-74]
+// The memory of a burst is released even if heartbeats keep arriving, as they do for a mirror or
+// source. [J-74]
 func TestInboxGivesMemoryBack(t *testing.T) {
 	b := newInbox(1<<20, 1<<30)
 	text := make([]byte, 100<<10)
@@ -23,6 +23,6 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 		}
 	}
 	if items := cap(b.items) + cap(w.items); kept > 2*chunkBytes || items > 2*fewItems {
-		t.Errorf("%d bytes and room for %d items are kept", kept, items)
+		t.Errorf("%d bytes and capacity for %d items are kept", kept, items)
 	}
 }

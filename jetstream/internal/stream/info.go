@@ -29,7 +29,7 @@ func (s *Stream) ShownState(q *api.StreamInfoRequest, page *api.Paged) api.Strea
 	out := api.StreamState{
 		Messages: st.Messages, Bytes: st.Bytes, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq,
 		FirstTime: st.FirstTime.UTC(), LastTime: st.LastTime.UTC(), NumSubjects: st.Subjects, NumDeleted: int(st.Deleted),
-		Consumers: int(s.shown.Load()),
+		Consumers: int(s.numVisible.Load()),
 	}
 	if st.Lost.Count > 0 {
 		out.Lost = &api.Lost{Msgs: st.Lost.Seqs, Bytes: st.Lost.Bytes}
@@ -39,7 +39,7 @@ func (s *Stream) ShownState(q *api.StreamInfoRequest, page *api.Paged) api.Strea
 	}
 	if q.DeletedDetails {
 		for d := range s.Messages.Deleted() {
-			for seq := d.First; seq <= d.Last && len(out.Deleted) < maxDeletedListed; seq++ {
+			for seq := d.First; seq <= d.Last && len(out.Deleted) < maxDeletedDetails; seq++ {
 				out.Deleted = append(out.Deleted, seq)
 			}
 		}
@@ -50,8 +50,8 @@ func (s *Stream) ShownState(q *api.StreamInfoRequest, page *api.Paged) api.Strea
 	return out
 }
 
-// maxDeletedListed bounds the answer of an info call.
-const maxDeletedListed = 1 << 20
+// maxDeletedDetails bounds the deleted sequences in a stream info response.
+const maxDeletedDetails = 1 << 20
 
 // subjectCounts returns one page of subjects and how many messages each has.
 func (s *Stream) subjectCounts(filter string, offset int, page *api.Paged) map[string]uint64 {

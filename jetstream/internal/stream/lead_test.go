@@ -16,9 +16,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A stream loses and gets back its lead between any two turns: what was not agreed on is
-// taken back, all that only leaders have is made anew from the store, and clients who got no
-// answer try again. Nobody can tell it from one that has led all the time.
+// A stream loses and regains leadership between any two turns: uncommitted turns are rolled back, the
+// leader's state is rebuilt from the store, and clients that got no response retry. Clients cannot
+// distinguish it from a stream that has led all the time.
 func TestLeadLostBetweenTurns(t *testing.T) {
 	from, to := testutil.Seeds(60)
 	lost, back := 0, 0
@@ -27,18 +27,18 @@ func TestLeadLostBetweenTurns(t *testing.T) {
 			r := newRivals(t, seed)
 			defer r.stop()
 			if err := r.run(); err != nil {
-				t.Fatalf("seed %d, step %d: %v (MIDGE_SEED=%d runs it alone)\n%s", seed, r.steps, err, seed, strings.Join(r.told, "\n"))
+				t.Fatalf("seed %d, step %d: %v (MIDGE_SEED=%d runs it alone)\n%s", seed, r.steps, err, seed, strings.Join(r.history, "\n"))
 			}
-			lost, back = lost+r.lost, back+r.back
+			lost, back = lost+r.lost, back+r.rolledBack
 		})
 	}
-	t.Logf("the lead was lost %d times, and %d turns were taken back", lost, back)
+	t.Logf("leadership was lost %d times, and %d turns were rolled back", lost, back)
 }
 
-// What a new leader fails to make anew is found, and so is what it fails to take back.
-func TestLeadLostForGood(t *testing.T) {
+// The simulation detects state that a new leader fails to rebuild, and a missing rollback.
+func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	for name, forget := range map[string]func(s *Stream){
-		"ids":       func(s *Stream) { s.dedupe = msgIDs{Window: s.dedupe.Window} },
+		"ids":       func(s *Stream) { s.dedupe = msgIDs{window: s.dedupe.window} },
 		"schedules": func(s *Stream) { s.schedules = nil },
 		"expiry":    func(s *Stream) { s.clock.Stop(&s.expiry) },
 		"consumers": func(s *Stream) {
@@ -46,62 +46,61 @@ func TestLeadLostForGood(t *testing.T) {
 				c.Close()
 			}
 		},
-		"copying": func(s *Stream) {
+		"sourcing": func(s *Stream) {
 			for _, src := range s.sources {
 				src.Leave()
 			}
 		},
-		"position of the copy": func(s *Stream) {
+		"position of the source": func(s *Stream) {
 			if len(s.Config().Sources) > 0 {
 				s.forgetState(source.CursorName(s.Config().Sources[0]))
 			}
 		},
 		"ids of unwanted messages": func(s *Stream) {
-			for _, r := range s.dedupe.Rows() {
+			for _, r := range s.dedupe.rows() {
 				if s.Messages.Load(r.Seq, &s.scratch) != nil {
-					s.dedupe.Remove(r.ID)
+					s.dedupe.remove(r.ID)
 				}
 			}
 		},
-		"last sequence":            func(s *Stream) { s.last++ },
-		"taking back what is lost": nil,
+		"last sequence": func(s *Stream) { s.last++ },
+		"rollback":      nil,
 	} {
 		found := false
 		for seed := uint64(0); seed < 40 && !found; seed++ {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRivals(t, seed)
 				defer r.stop()
-				r.forget, r.shaky.keeps = forget, forget == nil
+				r.forget, r.shaky.skipRollback = forget, forget == nil
 				found = r.run() != nil
 			})
 		}
 		if !found {
-			t.Errorf("nobody misses: %s", name)
+			t.Errorf("the simulation does not detect the loss of: %s", name)
 		}
 	}
 }
 
-// rivals are two streams with the same work: one leads all the time, the other loses its
-// lead now and then.
+// rivals are two streams with the same work: one leads all the time, the other loses leadership now and then.
 type rivals struct {
 	rng           *rand.Rand
 	steady, shaky *bench
-	under         []action        // done, and not agreed on by the shaky one
-	forget        func(s *Stream) // something that the shaky one has as leader; nil for nothing
+	uncommitted   []action        // performed, but not yet committed by the shaky stream
+	forget        func(s *Stream) // discards some of the shaky leader's state; may be nil
 
-	steps, lost, back int
-	told              []string // what was done, for whoever looks for a fault
+	steps, lost, rolledBack int
+	history                 []string // the steps so far, for the failure message
 }
 
-// action is something that clients do. They do it again if they are left without an answer.
+// action is something that clients do. They repeat it if they get no response.
 type action struct {
-	name string
-	do   func(b *bench)
-	asks bool // for messages
+	name  string
+	do    func(b *bench)
+	pulls bool // it is a pull request
 }
 
-// newRivals makes them. Clients do things at whole seconds, and each kind of wait ends at
-// another fraction of one: what comes first at the same time is not said.
+// newRivals creates both streams. Clients act at whole seconds, and each kind of timer fires at a
+// different fraction of a second, because the order of simultaneous events is unspecified.
 func newRivals(t *testing.T, seed uint64) *rivals {
 	r := &rivals{rng: rand.New(rand.NewPCG(seed, 11))}
 	cfg := r.streamConfig(t)
@@ -115,7 +114,7 @@ func newRivals(t *testing.T, seed uint64) *rivals {
 		r.addConsumer(t, api.ConsumerConfig{Durable: "PUSH", AckPolicy: api.AckExplicit, DeliverSubject: "push", FilterSubject: "s.2", AckWait: 3110 * time.Millisecond, MaxDeliver: 2})
 	}
 	r.addConsumer(t, api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, FilterSubject: filter, AckWait: 4220 * time.Millisecond, MaxDeliver: 3})
-	r.shaky.share(t)
+	r.shaky.replicate(t)
 	return r
 }
 
@@ -126,7 +125,7 @@ func (r *rivals) streamConfig(t *testing.T) *api.StreamConfig {
 		Retention: []api.Retention{api.LimitsRetention, api.InterestRetention, api.WorkQueueRetention}[r.rng.IntN(3)],
 	}
 	from := &api.StreamSource{Name: "FROM"}
-	switch r.rng.IntN(8) { // no stream makes messages by schedules and copies others
+	switch r.rng.IntN(8) { // a stream cannot have both schedules and a mirror or sources
 	case 0:
 		cfg.Mirror, cfg.Subjects, cfg.AllowAtomicPublish, cfg.AllowBatchPublish = from, nil, false, false
 	case 1, 2:
@@ -158,7 +157,7 @@ func (r *rivals) addConsumer(t *testing.T, cfg api.ConsumerConfig) {
 		if _, err := b.stream.AddConsumer(cfg.Durable, &own); err != nil {
 			t.Fatal(err)
 		}
-		if err := b.agree(); err != nil {
+		if err := b.commit(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -172,33 +171,33 @@ func (r *rivals) stop() {
 func (r *rivals) run() error {
 	for r.steps = range 150 {
 		if len(r.steady.stream.sources) > 0 && r.rng.IntN(8) == 0 {
-			if err := r.copy(); err != nil {
+			if err := r.source(); err != nil {
 				return err
 			}
 		}
 		a := r.next()
-		r.told = append(r.told, a.name)
-		if a.asks {
+		r.history = append(r.history, a.name)
+		if a.pulls {
 			if err := r.settle(); err != nil {
 				return err
 			}
 		}
 		r.steady.turn(a)
 		r.shaky.turn(a)
-		r.under = append(r.under, a)
-		if !a.asks && r.rng.IntN(2) == 0 {
-			r.shaky.deliver() // nothing new: it is not agreed on
+		r.uncommitted = append(r.uncommitted, a)
+		if !a.pulls && r.rng.IntN(2) == 0 {
+			r.shaky.deliver() // nothing new: it is not committed
 		}
 		if r.rng.IntN(4) == 0 {
-			r.back += len(r.under)
+			r.rolledBack += len(r.uncommitted)
 			if err := r.loseLead(); err != nil {
 				return err
 			}
-			for _, a := range r.under {
+			for _, a := range r.uncommitted {
 				r.shaky.turn(a)
 			}
 		}
-		if a.asks || r.rng.IntN(3) == 0 {
+		if a.pulls || r.rng.IntN(3) == 0 {
 			if err := r.settle(); err != nil {
 				return err
 			}
@@ -207,14 +206,14 @@ func (r *rivals) run() error {
 	return nil
 }
 
-// copy has both copy some messages of another stream. Nothing else happens meanwhile: in
-// which order they would be stored is not said.
-func (r *rivals) copy() error {
+// source lets both streams mirror or source some messages. Nothing else happens meanwhile, because the
+// order in which the messages would be stored is unspecified.
+func (r *rivals) source() error {
 	if err := r.settle(); err != nil {
 		return err
 	}
 	n := 1 + r.rng.Uint64N(4)
-	r.told = append(r.told, fmt.Sprint("copies ", n))
+	r.history = append(r.history, fmt.Sprint("sources ", n))
 	both := []*bench{r.steady, r.shaky}
 	for _, b := range both {
 		b.from.messages += n
@@ -230,22 +229,22 @@ func (r *rivals) copy() error {
 			}
 		}
 		if r.rng.IntN(2) == 0 {
-			if err := r.agree(); err != nil {
+			if err := r.commit(); err != nil {
 				return err
 			}
 		}
-		if !slices.ContainsFunc(both, func(b *bench) bool { return b.copied() < b.from.messages }) {
+		if !slices.ContainsFunc(both, func(b *bench) bool { return b.numSourced() < b.from.messages }) {
 			return r.settle()
 		}
 	}
-	return errors.New("the copy does not go on")
+	return errors.New("sourcing makes no progress")
 }
 
-// loseLead takes the shaky stream's lead away, and gives it back.
+// loseLead makes the shaky stream lose leadership and regain it.
 func (r *rivals) loseLead() error {
 	r.lost++
 	another := r.rng.IntN(2) == 0
-	r.told = append(r.told, fmt.Sprint("  loses its lead, to another copy ", another))
+	r.history = append(r.history, fmt.Sprint("  loses leadership, to another replica ", another))
 	if err := r.shaky.loseLead(another); err != nil {
 		return err
 	}
@@ -255,11 +254,11 @@ func (r *rivals) loseLead() error {
 	return nil
 }
 
-// settle has everything agreed on and delivered, and compares the two.
+// settle commits and delivers everything, and compares the two streams.
 func (r *rivals) settle() error {
-	asks := slices.ContainsFunc(r.under, func(a action) bool { return a.asks })
+	asks := slices.ContainsFunc(r.uncommitted, func(a action) bool { return a.pulls })
 	if !asks { // else nothing has changed, and the client asks again
-		if err := r.agree(); err != nil {
+		if err := r.commit(); err != nil {
 			return err
 		}
 	}
@@ -269,15 +268,15 @@ func (r *rivals) settle() error {
 		if err := r.loseLead(); err != nil {
 			return err
 		}
-		for _, a := range r.under {
-			if a.asks {
+		for _, a := range r.uncommitted {
+			if a.pulls {
 				r.shaky.turn(a)
 			}
 		}
 		r.shaky.deliver()
 	}
-	err := r.agree()
-	r.under = nil
+	err := r.commit()
+	r.uncommitted = nil
 	if err == nil && r.rng.IntN(3) == 0 {
 		err = r.pass(time.Duration(1+r.rng.IntN(5)) * time.Second)
 	}
@@ -287,11 +286,11 @@ func (r *rivals) settle() error {
 	return r.compare()
 }
 
-func (r *rivals) agree() error { return errors.Join(r.steady.agree(), r.shaky.agree()) }
+func (r *rivals) commit() error { return errors.Join(r.steady.commit(), r.shaky.commit()) }
 
-// pass lets time pass. Whatever has its time meanwhile has a turn of its own.
+// pass lets time pass. Each timer that fires meanwhile gets its own turn.
 func (r *rivals) pass(pause time.Duration) error {
-	r.told = append(r.told, fmt.Sprint("  waits ", pause))
+	r.history = append(r.history, fmt.Sprint("  waits ", pause))
 	for end := time.Now().Add(pause).UnixNano(); time.Now().UnixNano() < end; {
 		next := end
 		for _, b := range []*bench{r.steady, r.shaky} {
@@ -302,9 +301,9 @@ func (r *rivals) pass(pause time.Duration) error {
 		<-time.After(time.Duration(next - time.Now().UnixNano()))
 		for _, b := range []*bench{r.steady, r.shaky} {
 			b.turn(action{do: func(*bench) {}})
-			err := b.agree()
+			err := b.commit()
 			b.deliver()
-			if err = errors.Join(err, b.agree()); err != nil {
+			if err = errors.Join(err, b.commit()); err != nil {
 				return err
 			}
 		}
@@ -312,24 +311,23 @@ func (r *rivals) pass(pause time.Duration) error {
 	return nil
 }
 
-// compare holds what clients of both have heard, and what both have stored, against each
-// other.
+// compare checks that both streams have sent and stored the same.
 func (r *rivals) compare() error {
 	a, b := r.steady, r.shaky
 	if len(b.early) > 0 {
-		return fmt.Errorf("deliveries were not agreed on: %q", b.early)
+		return fmt.Errorf("deliveries were not committed: %q", b.early)
 	}
 	slices.Sort(a.heard)
 	slices.Sort(b.heard)
 	if !slices.Equal(a.heard, b.heard) {
 		return fmt.Errorf("clients heard\n%s\nwhere it led all the time, and now\n%s", strings.Join(a.heard, "\n"), strings.Join(b.heard, "\n"))
 	}
-	a.heard, b.heard, b.sure = nil, nil, 0
+	a.heard, b.heard, b.numCommitted = nil, nil, 0
 	if len(a.stream.consumers) != len(b.stream.consumers) || a.stream.Config().Description != b.stream.Config().Description {
 		return fmt.Errorf("there are %d consumers, and now %d, of a stream that is %q, and now %q",
 			len(a.stream.consumers), len(b.stream.consumers), a.stream.Config().Description, b.stream.Config().Description)
 	}
-	for name := range a.stream.consumers { // how far one has looked for messages in vain is not stored
+	for name := range a.stream.consumers { // how far a consumer has scanned without a match is not stored
 		i, k := a.stream.Consumer(name).Info(), b.stream.Consumer(name).Info()
 		if i.NumPending != k.NumPending || i.NumAckPending != k.NumAckPending || i.NumRedelivered != k.NumRedelivered ||
 			i.Delivered.Consumer != k.Delivered.Consumer || k.NumWaiting != 0 {
@@ -373,7 +371,7 @@ func (r *rivals) next() action {
 		return r.change()
 	case k < 15:
 		name := []string{"EACH", "ALL"}[r.rng.IntN(2)]
-		return action{name: "pull " + name, asks: true, do: func(b *bench) {
+		return action{name: "pull " + name, pulls: true, do: func(b *bench) {
 			b.publish(api.Prefix+api.PullPrefix+"S."+name, inbox, "", `{"batch":100,"no_wait":true}`)
 		}}
 	}
@@ -394,7 +392,7 @@ func (r *rivals) header() string {
 	case 2:
 		h += fmt.Sprintf("Nats-Expected-Last-Sequence: %d\r\n", r.steady.stream.last)
 	case 3:
-		h += fmt.Sprintf("Nats-Expected-Last-Msg-Id: %s\r\n", r.steady.stream.dedupe.Last)
+		h += fmt.Sprintf("Nats-Expected-Last-Msg-Id: %s\r\n", r.steady.stream.dedupe.lastID)
 	}
 	if h == "" {
 		return ""
@@ -416,7 +414,7 @@ func (r *rivals) batch(inbox string) action {
 	}}
 }
 
-// schedule returns the message that makes others. There is one, see newRivals.
+// schedule returns the publish of a schedule. There is only one at a time; see newRivals.
 func (r *rivals) schedule(inbox string) action {
 	when := fmt.Sprintf("@every %ds", 1+r.rng.IntN(5))
 	if r.rng.IntN(2) == 0 {
@@ -426,7 +424,7 @@ func (r *rivals) schedule(inbox string) action {
 	return action{name: "schedule " + when, do: func(b *bench) { b.publish("s.plan", inbox, h, "planned") }}
 }
 
-// change makes or deletes a consumer, or changes the configuration of the stream.
+// change creates or deletes a consumer, or changes the configuration of the stream.
 func (r *rivals) change() action {
 	if r.rng.IntN(2) == 0 {
 		text := fmt.Sprint("changed in step ", r.steps)

@@ -2,83 +2,93 @@ package stream
 
 import (
 	"errors"
-	"time"
 
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// lazyCommit is how long deliveries and unconfirmed acknowledgements may wait
-// for a commit of their own: losing them means redelivery. [J-71]
-const lazyCommit = 100 * time.Millisecond
-
-// change returns the store for modification. The change is committed with the next turn that
-// requires a commit, or after lazyCommit. If it fails on disk, that commit fails too.
-func (s *Stream) change() store.Stream {
-	s.changed = true
-	if !s.must {
-		s.clock.SetBefore(&s.lazy, s.clock.Now()+int64(lazyCommit))
-	}
-	return s.Messages
+// entryLog records each turn's changes to the store. Turns are numbered, and a turn's effects wait until
+// its index is committed.
+type entryLog interface {
+	// Commit ends a turn's changes, if any, with notes if the stream is replicated. It returns the
+	// index of the last turn that changed something, and whether that is committed already; if not,
+	// the stream is notified later. After errNotProposed the turn stays open, and is committed together
+	// with the next changes.
+	Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error)
+	// ReadIndex asks the group to confirm that this replica is still the leader, for a read-only turn.
+	// It returns the number of the request, which is confirmed later, or 0 if no confirmation is
+	// needed.
+	ReadIndex() (request uint64)
 }
 
-// remove removes a message, skipTo sets the next sequence, and forgetState removes the stored state
-// of a consumer, origin or schedule. Disk errors surface in the next commit.
-func (s *Stream) remove(seq uint64)       { _, _ = s.change().Remove(seq, false) }
-func (s *Stream) skipTo(next uint64)      { _ = s.change().Skip(next) }
-func (s *Stream) forgetState(name string) { _ = s.change().RemoveConsumer(name) }
+// An entry holds the changes of one turn, and must fit into a record of the journal.
+const (
+	// maxTurnBytes is how much queued input one turn of a replicated stream takes.
+	maxTurnBytes = 1 << 20
+	// maxMessageBytes bounds a message of such a stream, and all messages of an atomic batch together.
+	maxMessageBytes = 24 << 20
+)
 
-// commit makes the turn's changes durable and reports whether the turn is over. On failure the
-// queued effects get the error. [J-70]
-func (s *Stream) commit() (done bool) {
-	if s.broken != nil && s.isLeading() {
-		return false
+// errNotProposed means that the turn stays open until it can be proposed.
+var errNotProposed = errors.New("the changes of this turn cannot be proposed yet")
+
+// localLog is the log of an unreplicated stream: a turn is committed as soon as its store has written it.
+type localLog struct{ Messages store.Stream }
+
+// Commit implements entryLog.
+func (l localLog) Commit(last uint64, changed bool, _ []note) (index uint64, committed bool, err error) {
+	if changed {
+		last++
 	}
-	err := s.commitChanges()
-	if errors.Is(err, ErrNotYet) {
-		return false
-	}
-	if err != nil && s.isReplicated() {
-		s.broken = err
-		s.giveUp(err)
-		return false // becoming a follower will roll the turn back
-	}
-	s.must = false
-	s.clock.Stop(&s.lazy)
-	if err != nil {
-		s.commitFailed(err)
-	}
-	s.replanned = false
-	if s.Config().PersistMode == api.AsyncPersist {
-		s.clock.SetBefore(&s.flush, s.clock.Now()+int64(flushDelay))
-	}
-	s.countUsage()
-	return true
+	return last, true, l.Messages.Commit(last)
 }
 
-// commitChanges hands what has changed to the log.
-func (s *Stream) commitChanges() error {
-	index, agreed, err := s.log.Commit(s.index, s.changed, s.notes)
-	if errors.Is(err, ErrNotYet) {
-		return err
-	}
-	if index != s.index {
-		s.hasRead, s.readIndex = false, 0
-	}
-	s.index, s.changed = index, false
-	if agreed {
-		s.committed = s.index
-	}
-	return err
+// ReadIndex implements entryLog.
+func (localLog) ReadIndex() uint64 { return 0 }
+
+// Proposer is a stream's Raft group, as the leader uses it.
+type Proposer interface {
+	// Propose proposes an entry for the next index, like raft.Group.Propose.
+	Propose(next func(index uint64) []byte) error
+	// ReadIndex is the same as in entryLog.
+	ReadIndex() (request uint64)
 }
 
-// flushDelay is how long an async stream keeps in memory what it has
-// acknowledged. [J-62]
-const flushDelay = 5 * time.Millisecond
+// groupLog is the log of a replicated stream.
+type groupLog struct {
+	Messages *file.Store
+	Proposer
+}
 
-// flushNow hands what an async stream has committed to the operating system.
-func (s *Stream) flushNow() {
-	if f := s.FileStore(); f != nil && s.failed.Load() == nil {
-		s.noteMaintenance(f.Flush())
+// Commit implements entryLog.
+func (l groupLog) Commit(last uint64, changed bool, notes []note) (index uint64, committed bool, err error) {
+	if !changed && len(notes) == 0 {
+		return last, false, nil
 	}
+	index = last
+	var failed error
+	err = l.Propose(func(next uint64) (text []byte) {
+		var err error
+		var changes []byte
+		if len(notes) > 0 {
+			err = l.Messages.Begin()
+		}
+		if err == nil {
+			changes, err = l.Messages.Changes(next)
+		}
+		if err == nil {
+			text, err = encodeEntry(withTotals(notes, l.Messages), changes)
+		}
+		if failed = err; text != nil {
+			index = next
+		}
+		return text
+	})
+	if failed != nil {
+		return last, false, failed
+	}
+	if err != nil { // another replica leads or is about to, or too many entries are uncommitted
+		return last, false, errNotProposed
+	}
+	return index, false, nil
 }

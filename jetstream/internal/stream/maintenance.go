@@ -10,12 +10,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// maintenance is the state of a stream's upkeep. It is owned by the caller of Upkeep, except for pace and erased.
+// maintenance is the state of a stream's background work. It is owned by the caller of RunMaintenance,
+// except for pace and erased.
 type maintenance struct {
-	pace     pace
+	pace     maintenancePace
 	scrub    scrub
 	reported int       // lost messages already reported
-	seen     time.Time // when more were found, which other copies may still heal
+	seen     time.Time // when more were found, which other replicas may still repair
 	erased   erased
 }
 
@@ -23,15 +24,15 @@ type maintenance struct {
 // most to look for damage, and returns how many it has read.
 func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	c := &s.maintenance
-	if !c.pace.IsDue(tick) {
+	if !c.pace.isDue(tick) {
 		return 0
 	}
 	s.Maintain()
 	s.sweepIfDue()
 	if s.Dir != "" && s.failed.Load() == nil {
 		var err error
-		if read, err = c.scrub.Continue(s.Messages, scrubBytes); read > 0 {
-			c.pace.NoteActive()
+		if read, err = c.scrub.advance(s.Messages, scrubBytes); read > 0 {
+			c.pace.noteActive()
 		}
 		s.noteMaintenance(err)
 	}
@@ -39,14 +40,14 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	return read
 }
 
-// repairTimeout is how long other copies have to replace what is damaged in one.
+// repairTimeout is how long a damaged replica has to be repaired from the others before its loss is reported.
 const repairTimeout = 10 * time.Second
 
 // reportLost logs the messages that were found to be damaged since the last call.
 func (s *Stream) reportLost() {
 	lost, c := s.Messages.State().Lost, &s.maintenance
 	if s.Replicated && lost.Count > 0 {
-		c.pace.NoteActive() // the store counts ticks until it tries to heal them again
+		c.pace.noteActive() // the store counts ticks until it tries to repair them again
 	}
 	if int(lost.Count) <= c.reported {
 		c.reported, c.seen = int(lost.Count), time.Time{}
@@ -67,7 +68,7 @@ func (s *Stream) reportLost() {
 	}})
 }
 
-// maintainBytes is how much one stream may compact per upkeep tick.
+// maintainBytes is how much one stream may compact per maintenance tick.
 const maintainBytes = 4 << 20
 
 // Sync syncs what has been acknowledged.
@@ -78,15 +79,15 @@ func (s *Stream) Maintain() {
 	s.shrink()
 	more, err := s.Messages.Maintain(maintainBytes)
 	if s.noteMaintenance(err); more {
-		s.maintenance.pace.NoteActive()
+		s.maintenance.pace.noteActive()
 	}
-	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery { // copies have Mark
+	if s.events == nil && s.Messages.State().LastSeq > s.savedIDs.Load()+dedupeEvery { // replicas save them with a Mark
 		s.inbox.push(item{kind: itemCall, call: s.saveDedupeLater})
 	}
 }
 
 // noteMaintenance makes the stream read only after an error in background work. A full disk and a lack
-// of file descriptors do not count, since both may pass. [J-70]
+// of file descriptors do not count, since both may be temporary. [J-70]
 func (s *Stream) noteMaintenance(err error) {
 	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.Short(err) && !s.stopping.Load() {
 		s.fail(err)

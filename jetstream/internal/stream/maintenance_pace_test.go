@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// A stream gets upkeep on each tick for a while after it was active, and on every fifth from then on.
+// A stream gets maintenance on each tick for a while after it was active, and on every fifth from then on.
 func TestPace(t *testing.T) {
-	var p pace
+	var p maintenancePace
 	var due []int
 	for tick := 1; tick <= 30; tick++ {
 		if tick == 17 {
-			p.NoteActive()
+			p.noteActive()
 		}
-		if p.IsDue(tick) {
+		if p.isDue(tick) {
 			due = append(due, tick)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// writeNotes writes agreed notes to disk. A copy that stops halfway writes them again on restart.
+// writeNotes writes committed notes to disk. A replica that stops halfway writes them again on restart.
 func (s *Stream) writeNotes(notes []note) error {
 	for i := range notes {
 		n := &notes[i]
@@ -31,17 +31,18 @@ func (s *Stream) SaveConsumer(n layout.ConsumerNote) error {
 	if !s.isReplicated() {
 		return n.Write(s.Env.FS, s.Dir)
 	}
-	s.must = true
+	s.mustCommit = true
 	s.notes = append(s.notes, note{Kind: noteConsumer, Consumer: n})
 	return nil
 }
 
-// SyncReusedName implements consumer.Stream. With copies, metadata and state are in one entry of the log.
+// SyncReusedName implements consumer.Stream. On a replicated stream, metadata and state are in one
+// entry of the log.
 func (s *Stream) SyncReusedName(name string, found bool) (err error) {
 	if s.isReplicated() || !found && !s.deleted.MayHave(name) {
 		return nil
 	}
-	s.must = true
+	s.mustCommit = true
 	s.AfterTurn(func(failed error) { err = failed })
 	if s.commitTurn(); err != nil {
 		return err

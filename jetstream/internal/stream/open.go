@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/memory"
 )
 
-// New makes a stream that has no store yet. dir is its folder, "" for a stream in
+// New returns a stream that has no store yet. dir is its directory, "" for a stream in
 // memory.
 func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream {
 	s := &Stream{
@@ -76,7 +76,7 @@ func (s *Stream) open(cfg *api.StreamConfig) (store.Stream, error) {
 	}
 	if s.Replicated { // the log of the group has what is not synced here
 		opt.Replicated, opt.Sync, opt.Identity = true, file.SyncInterval, s.Identity
-		opt.Drain = func() func() { return s.drain.Await(s.inbox.signal, s.done) }
+		opt.Drain = func() func() { return s.drain.await(s.inbox.signal, s.done) }
 	}
 	st, err := file.Open(opt)
 	if err != nil {
@@ -103,14 +103,14 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		}
 		s.republish = rp
 	}
-	if used := s.used.Load(); cfg.Replicas != s.Config().Replicas { // another tier counts it
+	if used := s.used.Load(); cfg.Replicas != s.Config().Replicas { // the usage moves to another tier
 		s.Env.Host.AddUsage(s.Config(), -used)
 		s.Env.Host.AddUsage(cfg, used)
 	}
 	if f := s.FileStore(); f != nil {
 		f.SetCompress(cfg.Compression == api.S2Compression)
 	}
-	s.dedupe.Window = cfg.Duplicates
+	s.dedupe.window = cfg.Duplicates
 	s.config.Store(cfg)
 	return nil
 }
@@ -143,7 +143,7 @@ func (s *Stream) Serve(before ...*core.Subscription) error {
 	return err
 }
 
-// Subscribe has the messages of a subject put into the inbox.
+// Subscribe subscribes the stream's inbox to a subject.
 func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
 	return s.Env.Account.HandleImporting(subj, "", s.ingest)
 }
@@ -160,7 +160,7 @@ func (s *Stream) unsubscribe() {
 	}
 }
 
-// TakeSubscriptions leaves the stream's subscriptions to the caller, who has to end them.
+// TakeSubscriptions returns the stream's subscriptions and forgets them. The caller must end them.
 func (s *Stream) TakeSubscriptions() (subs []*core.Subscription) {
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()

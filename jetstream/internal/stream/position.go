@@ -9,13 +9,13 @@ func (s *Stream) Position() core.Position {
 		return s.positionAt(s.Messages.State().Applied)
 	}
 	// In this order: a former leader raises committedIndex when it has rolled back what it had beyond it.
-	agreed := s.committedIndex.Load()
-	return s.positionAt(min(agreed, s.Messages.State().Applied))
+	committed := s.committedIndex.Load()
+	return s.positionAt(min(committed, s.Messages.State().Applied))
 }
 
 func (s *Stream) positionAt(index uint64) core.Position {
 	if s.Dir == "" {
-		index = min(index, 1) // it counts anew when the stream goes to disk to get replicas
+		index = min(index, 1) // the index restarts when the stream moves to disk to be replicated
 	}
 	if s.key.Load() == 0 {
 		s.key.Store(core.StreamKey(s.Env.Account.Name(), []byte(s.Name)))

@@ -24,13 +24,13 @@ const maxHeaderBytes = 65535
 type publication struct {
 	subject, reply, header, payload []byte
 
-	headers headers.Publish
-	ttl     time.Duration
-	rollup  store.Rollup
-	value   string // of a counter, for the acknowledgement
-	item    *item  // nil if the stream itself publishes
-	sourced bool   // from another stream: its headers are this server's
-	only    bool   // trace-only: check, and change nothing [T-41]
+	headers   headers.Publish
+	ttl       time.Duration
+	rollup    store.Rollup
+	value     string // of a counter, for the acknowledgement
+	item      *item  // nil if the stream itself publishes
+	sourced   bool   // from another stream: its headers are this server's
+	traceOnly bool   // trace-only: check, and change nothing [T-41]
 }
 
 // owner is the publisher of the record at the same index in recs.
@@ -41,8 +41,8 @@ type owner struct {
 	item  *item
 }
 
-// ingest is the handler of the stream's subjects. It runs on the publisher's goroutine and only
-// copies the message into the inbox. [T-39]
+// ingest is the handler of the stream's subjects. It runs on the publisher's goroutine and only copies
+// the message into the inbox. [T-39]
 func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	it := item{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	if r := m.Trace; r != nil {
@@ -75,14 +75,14 @@ func (s *Stream) ingest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bo
 	return true
 }
 
-// tooManyRequests is the header of an answer that says to slow down. [J-30]
+// tooManyRequests is the header of a response that asks the publisher to slow down. [J-30]
 var tooManyRequests = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 
 // publish processes one message from a client.
 func (s *Stream) publish(it *item) {
 	p := publication{subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it}
 	if it.trace != nil {
-		p.only = it.trace.Only()
+		p.traceOnly = it.trace.Only()
 	}
 	if s.isFastBatch(it.reply) {
 		s.handleFast(&p)
@@ -112,10 +112,10 @@ func (s *Stream) storeOrRefuse(p *publication) {
 		}
 	}
 	switch {
-	case p.only:
+	case p.traceOnly:
 		o := trace.Outcome{Subject: string(p.subject), NoInterest: unwanted}
 		if !unwanted && p.item != nil && p.item.trace.AsksForRoom() {
-			s.appendAccepted() // earlier messages of this turn may use up the room
+			s.appendAccepted() // earlier messages of this turn may use up the space
 			if err := s.Messages.CheckRoom(&store.Record{Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup}); err != nil {
 				o = trace.Outcome{Error: err.Error()}
 			}
@@ -166,7 +166,7 @@ func (s *Stream) finishTraced(p *publication, o trace.Outcome) {
 func (s *Stream) skip(p *publication) {
 	s.appendAccepted()
 	s.countUnwanted(p)
-	s.must = true
+	s.mustCommit = true
 	switch p.rollup { // a rollup applies even though the message is not stored
 	case store.RollupSubject:
 		_, _ = s.purge(store.Purge{Filter: string(p.subject)}) // the commit reports any error
@@ -175,12 +175,12 @@ func (s *Stream) skip(p *publication) {
 	}
 	s.last++
 	s.skipTo(s.last + 1)
-	s.dedupe.Last = string(p.headers.MsgID)
+	s.dedupe.lastID = string(p.headers.MsgID)
 	if p.headers.MsgID != nil {
-		s.dedupe.Remember(s.dedupe.Last, s.last, s.clock.Now())
+		s.dedupe.add(s.dedupe.lastID, s.last, s.clock.Now())
 	}
 	if s.isReplicated() {
-		s.notes = append(s.notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.Last, Seq: s.last, At: s.clock.Now()}})
+		s.notes = append(s.notes, note{Kind: noteID, ID: idRow{ID: s.dedupe.lastID, Seq: s.last, At: s.clock.Now()}})
 	}
 	s.finish(p, &effect{kind: effectStored, seq: s.last}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 }
@@ -188,7 +188,7 @@ func (s *Stream) skip(p *publication) {
 // accept queues a checked message for appendAccepted.
 func (s *Stream) accept(p *publication) {
 	s.raiseTTL(p)
-	s.must = true
+	s.mustCommit = true
 	s.last++
 	s.recs = append(s.recs, store.Record{
 		Time: s.nextTime(), TTL: p.ttl, Subject: p.subject, Header: s.storedHeader(p), Payload: p.payload, Rollup: p.rollup,
@@ -196,7 +196,7 @@ func (s *Stream) accept(p *publication) {
 	o := owner{reply: p.reply, value: p.value, item: p.item}
 	if p.headers.MsgID != nil {
 		o.msgID = string(p.headers.MsgID)
-		s.dedupe.Remember(o.msgID, s.last, s.clock.Now())
+		s.dedupe.add(o.msgID, s.last, s.clock.Now())
 	}
 	s.owners = append(s.owners, o)
 }
@@ -263,7 +263,7 @@ func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
 	if r.Err != nil {
 		s.countUnstored(r, o)
 		if o.msgID != "" {
-			s.dedupe.Remove(o.msgID)
+			s.dedupe.remove(o.msgID)
 		}
 		if errors.Is(r.Err, store.ErrFull) {
 			s.Env.Host.NoteRefused(r.Err)
@@ -271,9 +271,9 @@ func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
 		s.finish(&p, &effect{kind: effectRefused, err: refusedBy(r.Err)}, trace.Outcome{Subject: string(r.Subject), Error: r.Err.Error()})
 		return
 	}
-	s.dedupe.Last = o.msgID
+	s.dedupe.lastID = o.msgID
 	if o.msgID != "" {
-		s.dedupe.Set(o.msgID, r.Seq)
+		s.dedupe.setSeq(o.msgID, r.Seq)
 	}
 	outcome := trace.Outcome{}
 	if o.item != nil && o.item.trace != nil {
@@ -283,7 +283,7 @@ func (s *Stream) finishAppended(r *store.Record, o *owner, err error) {
 	s.noteStored(r)
 }
 
-// refusedBy returns the answer to a message that the store has refused.
+// refusedBy returns the response to a message that the store has refused.
 func refusedBy(err error) *api.Error {
 	if errors.Is(err, store.ErrFull) {
 		return api.ErrInsufficientResources

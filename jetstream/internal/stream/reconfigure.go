@@ -104,7 +104,7 @@ func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
 // purge is Purge on the stream's goroutine.
 func (s *Stream) purge(p store.Purge) (purged uint64, err error) {
 	purged, err = s.change().Purge(p)
-	if p.Filter == "" && p.Seq > s.last+1 && s.Config().Mirror == nil { // the stream goes on from there, as on the reference
+	if p.Filter == "" && p.Seq > s.last+1 && s.Config().Mirror == nil { // the stream continues from there, as on nats-server
 		s.skipTo(p.Seq)
 		s.last = p.Seq - 1
 	}

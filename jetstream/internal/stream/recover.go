@@ -61,7 +61,7 @@ func (s *Stream) RecoverConsumers() error {
 	s.clock.Advance()
 	for _, n := range names {
 		if err := s.recoverConsumer(dir, n); vfs.Short(err) && s.isReplicated() {
-			return err // another copy leads, and serves the consumer
+			return err // another replica leads, and serves the consumer
 		} else if err != nil {
 			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)
 			s.offline[n] = err.Error()
@@ -76,8 +76,8 @@ func (s *Stream) RecoverConsumers() error {
 		if err := s.recoverConsumer(dir, n); vfs.Short(err) {
 			return err
 		} else if err != nil { // lost in a power cut, or it was in memory
-			// What only a consumer in memory wanted may go. A file that cannot be read is
-			// no reason to remove messages.
+			// Messages that only an in-memory consumer retained may be removed. An unreadable file is
+			// no reason to remove any.
 			s.orphaned = s.orphaned || errors.Is(err, layout.ErrInMemory)
 			s.Env.Log.Debugf("JetStream consumer '%s > %s > %s' is gone: %v", s.Env.Account.Name(), s.Name, n, err)
 			if err := metafile.Remove(fs, dir, n); err != nil {

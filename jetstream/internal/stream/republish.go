@@ -1,5 +1,3 @@
-// Package republish turns a stored message into one for subscribers: with headers that say where
-// it is stored, and under the subject that its stream republishes it on.
 package stream
 
 import (
@@ -28,14 +26,14 @@ func newRepublishRule(r *api.RePublish) (*republishRule, error) {
 	return &republishRule{to: t, headersOnly: r.HeadersOnly}, nil
 }
 
-// Apply returns the message to publish for one that a stream has stored; subj is nil if there is
+// apply returns the message to publish for one that a stream has stored; subj is nil if there is
 // none. before is the previous sequence on its subject.
-func (r *republishRule) Apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
+func (r *republishRule) apply(stream string, m *store.Record, before uint64) (subj, header, payload []byte) {
 	to, ok := r.to.Apply(string(m.Subject))
 	if !ok || !subject.ValidLiteral(to) {
 		return nil, nil, nil
 	}
-	header = AppendStoredHeader(nil, stream, m)
+	header = appendStoredHeader(nil, stream, m)
 	header = fmt.Appendf(header[:len(header)-2], "Nats-Last-Sequence: %d\r\n", before)
 	payload = m.Payload
 	if r.headersOnly {
@@ -45,9 +43,9 @@ func (r *republishRule) Apply(stream string, m *store.Record, before uint64) (su
 	return []byte(to), append(header, "\r\n"...), payload
 }
 
-// AppendStoredHeader appends a message's headers, followed by its stream, subject, sequence and
+// appendStoredHeader appends a message's headers, followed by its stream, subject, sequence and
 // timestamp. [J-18]
-func AppendStoredHeader(b []byte, stream string, m *store.Record) []byte {
+func appendStoredHeader(b []byte, stream string, m *store.Record) []byte {
 	if h := events.StripHeader(m.Header); len(h) > 2 {
 		b = append(b, h[:len(h)-2]...)
 	} else {

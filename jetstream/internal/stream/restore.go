@@ -71,15 +71,15 @@ func (s *Stream) StoreRestored(rec store.Record) error {
 	if err := s.commitChanges(); err != nil {
 		return err
 	}
-	// No upkeep runs yet, and what the backup has deleted again must not fill the disk.
+	// No maintenance runs yet, and what the backup has deleted again must not fill the disk.
 	for more := true; more && err == nil; {
 		more, err = s.Messages.Maintain(0)
 	}
 	return err
 }
 
-// jumpTo begins a new segment at a sequence that is far ahead. A backup may state any sequences,
-// and those within one segment take memory.
+// jumpTo begins a new segment at a sequence that is far beyond the last one. A backup may state any
+// sequences, and those within one segment take memory.
 func (s *Stream) jumpTo(next uint64) error {
 	f := s.FileStore()
 	if f == nil || next <= f.State().LastSeq+file.MaxGap {
@@ -138,5 +138,5 @@ func (s *Stream) CommitRestored() error {
 	return s.recoverDedupe(s.clock.Now())
 }
 
-// RestoreIDs takes over the message ids of a stream that has stopped.
-func (s *Stream) RestoreIDs(from *Stream) { s.dedupe.RememberAll(from.dedupe.Rows()) }
+// RestoreIDs adopts the message ids of a stream that has stopped.
+func (s *Stream) RestoreIDs(from *Stream) { s.dedupe.addAll(from.dedupe.rows()) }

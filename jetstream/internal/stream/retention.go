@@ -39,7 +39,7 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 		if subj == nil && s.Messages.Load(seq, &s.scratch) == nil {
 			subj = s.scratch.Subject
 		}
-		return subj == nil || c.Wants(subj) // in doubt it stays
+		return subj == nil || c.Wants(subj) // keep it if its subject is unknown
 	}
 	if !s.sharesMessages() || !s.anyConsumer(needs) {
 		s.remove(seq)
@@ -81,7 +81,7 @@ func (s *Stream) ReleaseAll(filters []string) {
 		return
 	}
 	queue := s.Config().Retention == api.WorkQueueRetention
-	s.dropUseless(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
+	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
 		return !s.isNeeded(seq, subj) && (!queue || s.isProcessed(seq, subj))
 	})
 }
@@ -90,13 +90,13 @@ func (s *Stream) ReleaseAll(filters []string) {
 // limits stream becomes an interest stream, and when in-memory consumers were lost in a restart.
 // Messages that no consumer matches stay, for consumers created later. [J-12] [J-27]
 func (s *Stream) releaseDone() {
-	s.dropUseless(nil, func(seq uint64, subj []byte) bool {
+	s.removeUnneeded(nil, func(seq uint64, subj []byte) bool {
 		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.Wants(subj) }) && !s.isNeeded(seq, subj)
 	})
 }
 
-// dropUseless removes the messages matching f (nil for all) for which useless returns true.
-func (s *Stream) dropUseless(f *store.Filter, useless func(seq uint64, subj []byte) bool) {
+// removeUnneeded removes the messages matching f (nil for all) for which useless returns true.
+func (s *Stream) removeUnneeded(f *store.Filter, useless func(seq uint64, subj []byte) bool) {
 	before := s.Messages.State()
 	if s.keepsEverything() || before.Messages == 0 {
 		return
@@ -141,13 +141,13 @@ func (s *Stream) releaseSourced(filters []string) {
 		s.ReleaseAll(filters)
 		return
 	}
-	s.dropUseless(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
+	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
 		return !s.isNeeded(seq, subj) && slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return c.IsDone(seq, subj) })
 	})
 }
 
 // hasSourcingConsumers reports whether the stream has sourcing consumers.
-func (s *Stream) hasSourcingConsumers() bool { return s.feeds > 0 }
+func (s *Stream) hasSourcingConsumers() bool { return s.numSourcing > 0 }
 
 // isProcessed reports whether a worker is done with a message of a work queue.
 func (s *Stream) isProcessed(seq uint64, subj []byte) bool {

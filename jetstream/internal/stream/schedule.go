@@ -25,12 +25,12 @@ type schedule struct {
 	when    headers.Schedule
 	at      time.Time // the next time
 	timer   clock.Timer
-	memory  store.Consumer // keeps the next time of one that recurs; nil for others
+	state   store.Consumer // keeps the next time of one that recurs; nil for others
 }
 
-// memoryPrefix, followed by a schedule's sequence, names the consumer state that holds its next
+// scheduleStatePrefix, followed by a schedule's sequence, names the consumer state that holds its next
 // time.
-const memoryPrefix = "$schedule "
+const scheduleStatePrefix = "$schedule "
 
 // scheduleStep is the minimum delay before a schedule fires.
 const scheduleStep = 250 * time.Millisecond
@@ -78,15 +78,15 @@ func (s *Stream) checkSchedule(p *publication, c *api.StreamConfig) *api.Error {
 // the stream has it. [J-100]
 func (s *Stream) checkScheduleSubjects(own string, h *headers.Publish) *api.Error {
 	target, source := string(h.ScheduleTarget), string(h.ScheduleSource)
-	copies := h.ScheduleSource != nil
+	hasSource := h.ScheduleSource != nil
 	switch {
 	case !subject.ValidLiteral(target) || target == own || len(target) > s.Env.Broker.MaxSubject():
 		return api.ErrMessageSchedulesTargetInvalid
-	case copies && (!subject.ValidLiteral(source) || source == target || source == own || len(source) > s.Env.Broker.MaxSubject()):
+	case hasSource && (!subject.ValidLiteral(source) || source == target || source == own || len(source) > s.Env.Broker.MaxSubject()):
 		return api.ErrMessageSchedulesSourceInvalid
 	case !s.hasSubject(target):
 		return api.ErrMessageSchedulesTargetInvalid
-	case copies && !s.hasSubject(source):
+	case hasSource && !s.hasSubject(source):
 		return api.ErrMessageSchedulesSourceInvalid
 	}
 	return nil
@@ -147,8 +147,8 @@ func (s *Stream) forgetSchedule(subj string) {
 	s.clock.Stop(&old.timer)
 	delete(s.schedules, subj)
 	s.replanned = true
-	if old.memory != nil {
-		s.forgetState(old.memory.Name())
+	if old.state != nil {
+		s.forgetState(old.state.Name())
 	}
 }
 
@@ -160,7 +160,7 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		return // stored by a server that knows more patterns
 	}
 	if !subject.ValidLiteral(h.ScheduleTarget) || len(h.ScheduleTarget) > s.Env.Broker.MaxSubject() {
-		return // out of a backup, or stored before the stream allowed schedules
+		return // restored from a backup, or stored before the stream allowed schedules
 	}
 	sc := &schedule{subject: subj, seq: seq, when: when}
 	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
@@ -180,15 +180,15 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 }
 
 // findNextTime returns the next time of a recurring schedule: the stored one if any, otherwise at.
-// Schedules taken over from other servers have none stored. If at has passed, they take it from the
+// Schedules migrated from nats-server have none stored. If at has passed, they take it from the
 // last message they produced, or else continue from now.
 func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
 	var err error
-	if sc.memory, err = s.Messages.Consumer(memoryPrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
+	if sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
 		s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
 		return at
 	}
-	if kept := sc.memory.State().Delivered.Consumer; kept != 0 {
+	if kept := sc.state.State().Delivered.Consumer; kept != 0 {
 		return clock.UnixTime(int64(kept))
 	}
 	if s.clock.Until(at) < s.clock.Now() {
@@ -207,8 +207,8 @@ func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) ti
 
 // storeNextTime stores the next time of a schedule that recurs.
 func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
-	if sc.memory != nil {
-		s.Propose(sc.memory, consumer.Change{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
+	if sc.state != nil {
+		s.Propose(sc.state, consumer.Change{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
 			ConsumerSeq: uint64(at.UnixNano()), StreamSeq: sc.seq, Time: s.clock.Now(), Count: 1,
 		}})
 	}
@@ -269,8 +269,8 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	s.appendAccepted()
 }
 
-// retryUnreadable sets a timer to a second from now if a read has failed for the moment, and reports
-// whether it has.
+// retryUnreadable sets a timer to a second from now if err is a temporary read failure, and reports
+// whether it did.
 func (s *Stream) retryUnreadable(retry *clock.Timer, err error) bool {
 	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
 	if unreadable {
@@ -303,7 +303,7 @@ func (s *Stream) recoverSchedules() {
 	kept := s.Messages.Consumers()
 	for _, seq := range last {
 		if err := s.Messages.Load(seq, &s.scratch); s.retryUnreadable(&s.replan, err) {
-			return // which next times are left over is not known yet
+			return // it is not known yet which stored next times are obsolete
 		} else if err != nil || len(s.scratch.Header) == 0 {
 			continue
 		}
@@ -313,9 +313,9 @@ func (s *Stream) recoverSchedules() {
 			s.addSchedule(string(s.scratch.Subject), seq, clock.UnixTime(s.scratch.Time), &h)
 		}
 	}
-	for _, name := range kept { // of schedules that were removed as messages are
-		belongs := func(sc *schedule) bool { return sc.memory != nil && sc.memory.Name() == name }
-		if strings.HasPrefix(name, memoryPrefix) && !slices.ContainsFunc(slices.Collect(maps.Values(s.schedules)), belongs) {
+	for _, name := range kept { // forget the next times of schedules whose messages were removed
+		belongs := func(sc *schedule) bool { return sc.state != nil && sc.state.Name() == name }
+		if strings.HasPrefix(name, scheduleStatePrefix) && !slices.ContainsFunc(slices.Collect(maps.Values(s.schedules)), belongs) {
 			s.forgetState(name)
 		}
 	}

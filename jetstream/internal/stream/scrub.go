@@ -16,7 +16,7 @@ const (
 const ScrubBytes = 1 << 20
 
 // scrub reads all messages of a store once a week, so that the store finds those that are damaged.
-// Otherwise messages that are not read for years could be damaged unnoticed, until the other copies
+// Otherwise messages that are not read for years could be damaged unnoticed, until the other replicas
 // are lost too. [J-66] [J-129]
 type scrub struct {
 	due  time.Time // the next pass, zero before the first tick
@@ -24,9 +24,9 @@ type scrub struct {
 	last store.Record
 }
 
-// Continue reads about budget bytes if a pass is due, and returns how many it has read. An error
+// advance reads about budget bytes if a pass is due, and returns how many it has read. An error
 // ends the pass; damage is no error.
-func (c *scrub) Continue(messages store.Stream, budget int) (read int, err error) {
+func (c *scrub) advance(messages store.Stream, budget int) (read int, err error) {
 	now := time.Now()
 	if c.due.IsZero() {
 		c.due = now.Add(scrubDelay)

@@ -7,22 +7,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
-// A replicated stream holds back outgoing messages until the changes they depend on are agreed on,
+// A replicated stream holds back outgoing messages until the changes they depend on are committed,
 // because a new leader might not have those changes. An unreplicated stream sends at once, and
 // replies after the commit.
 
-// isReplicated reports whether turns are agreed on with other copies.
+// isReplicated reports whether turns are committed through a Raft group.
 func (s *Stream) isReplicated() bool {
 	_, alone := s.log.(localLog)
 	return !alone
 }
 
-// hasUncommitted reports whether the stream has changes that are not agreed on yet.
+// hasUncommitted reports whether the stream has changes that are not committed yet.
 func (s *Stream) hasUncommitted() bool {
 	return s.isReplicated() && (s.changed || len(s.notes) > 0 || s.committed < s.index || s.appended < len(s.recs))
 }
 
-// SendFor implements origin.Stream.
+// SendFor implements source.Stream.
 func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte) bool {
 	return s.publisher.PublishFor(intent, s.Env.Account, subj, reply, header, payload)
 }
@@ -41,7 +41,7 @@ func (s *Stream) Send(subj, reply, deliver, header, payload []byte) bool {
 }
 
 // Deliver implements consumer.Stream. A delivery that counts against max_deliver is sent only once
-// it is agreed on, so that a new leader cannot exceed the limit.
+// it is committed, so that a new leader cannot exceed the limit.
 func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []byte) bool {
 	if !counts || !s.isReplicated() {
 		return s.SendNow(subj, reply, deliver, header, payload)
@@ -49,7 +49,7 @@ func (s *Stream) Deliver(counts bool, subj, reply, deliver, header, payload []by
 	return s.sendLater(subj, reply, deliver, header, payload)
 }
 
-// sendLater publishes a message when this turn is agreed on. It reports whether the subject has
+// sendLater publishes a message when this turn is committed. It reports whether the subject has
 // interest now.
 func (s *Stream) sendLater(subj, reply, deliver, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {

@@ -22,7 +22,7 @@ func (s *Stream) StartSources() {
 	s.logFailure(s.Call(s.syncSources))
 }
 
-// syncSources keeps the origins that stay, ends others and begins new ones.
+// syncSources keeps the sources that are still configured, starts new ones and stops the others.
 func (s *Stream) syncSources() {
 	c := s.Config()
 	old := s.sources
@@ -56,7 +56,7 @@ func (s *Stream) syncSources() {
 	s.sourceCount.Store(int64(len(s.sources)))
 }
 
-// ForgetSources records the origins that next drops, before it takes effect, so that their
+// ForgetSources records the sources that next drops, before it takes effect, so that their
 // consumers are deleted even if the server is killed in between.
 func (s *Stream) ForgetSources(next *api.StreamConfig) error {
 	if s.sourceCount.Load() == 0 {
@@ -107,7 +107,7 @@ func (s *Stream) isDuplicate(id []byte) bool {
 }
 
 // admitsSourced applies the TTL and rollup headers of a mirrored or sourced message, where this stream
-// allows them, and reports whether there is room for it. [J-28] [J-97]
+// allows them, and reports whether there is space for it. [J-28] [J-97]
 func (s *Stream) admitsSourced(p *publication) bool {
 	c := s.Config()
 	p.headers.Parse(p.header)
@@ -118,7 +118,7 @@ func (s *Stream) admitsSourced(p *publication) bool {
 	if s.failed.Load() != nil || c.Sealed || tooLarge(p, c) {
 		return false
 	}
-	return s.checkRoom(p) == nil
+	return s.checkSpace(p) == nil
 }
 
 // appendSourced appends the mirrored or sourced message queued last, and reports whether the store
@@ -128,21 +128,21 @@ func (s *Stream) appendSourced() bool {
 	return s.recs[len(s.recs)-1].Err == nil
 }
 
-// storeWaitingSourced stores mirrored and sourced messages that were waiting for room.
+// storeWaitingSourced stores mirrored and sourced messages that were waiting for space.
 func (s *Stream) storeWaitingSourced() {
 	for _, src := range s.sources {
 		src.StoreWaiting()
 	}
 }
 
-// StoreMirrored implements origin.Stream: it stores a message under the origin's
+// StoreMirrored implements source.Stream: it stores a message under the origin's
 // sequence and time. [J-92]
 func (s *Stream) StoreMirrored(m store.Record) bool {
 	p := publication{subject: m.Subject, header: m.Header, payload: m.Payload, sourced: true}
 	if !s.admitsSourced(&p) {
 		return false
 	}
-	s.must = true
+	s.mustCommit = true
 	s.recs = append(s.recs, store.Record{
 		Seq: m.Seq, Time: m.Time, TTL: p.ttl, Subject: p.subject, Header: p.header, Payload: p.payload, Rollup: p.rollup,
 	})
@@ -154,7 +154,7 @@ func (s *Stream) StoreMirrored(m store.Record) bool {
 	return true
 }
 
-// StoreSourced implements origin.Stream: it stores a message as this stream's own. [J-93]
+// StoreSourced implements source.Stream: it stores a message as this stream's own. [J-93]
 func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte) bool {
 	p := publication{subject: bytes.Clone(s.transformSubject(subj)), header: header, payload: payload, sourced: true}
 	if !s.admitsSourced(&p) {
@@ -162,7 +162,7 @@ func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte)
 	}
 	accepted := true
 	switch {
-	case p.headers.MsgID != nil && s.dedupe.Window > 0 && s.isDuplicate(p.headers.MsgID):
+	case p.headers.MsgID != nil && s.dedupe.window > 0 && s.isDuplicate(p.headers.MsgID):
 		accepted = false
 	case s.Config().AllowMsgCounter:
 		if accepted = s.countSource(from, &p); accepted {
@@ -183,30 +183,30 @@ func (s *Stream) StoreSourced(from source.Sourced, subj, header, payload []byte)
 	return true
 }
 
-// Skip implements origin.Stream.
+// Skip implements source.Stream.
 func (s *Stream) Skip(seq uint64) {
-	s.must = true
+	s.mustCommit = true
 	s.skipTo(seq + 1)
 	s.last = seq
 }
 
-// RemoveState implements origin.Stream.
+// RemoveState implements source.Stream.
 func (s *Stream) RemoveState(name string) { s.forgetState(name) }
 
-// RequireCommit implements origin.Stream.
-func (s *Stream) RequireCommit() { s.must = true }
+// RequireCommit implements source.Stream.
+func (s *Stream) RequireCommit() { s.mustCommit = true }
 
-// AfterTurn implements origin.Stream.
+// AfterTurn implements source.Stream.
 func (s *Stream) AfterTurn(fn func(err error)) { s.effects = append(s.effects, effect{fn: fn}) }
 
-// ReceiveFrom implements origin.Stream.
-func (s *Stream) ReceiveFrom(src *source.Source, attempt string, answer bool, shown []byte, m *core.Msg) bool {
+// ReceiveFrom implements source.Stream.
+func (s *Stream) ReceiveFrom(src *source.Source, attempt string, response bool, shown []byte, m *core.Msg) bool {
 	return s.inbox.push(item{
-		kind: itemSource, source: src, attempt: attempt, answer: answer, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
+		kind: itemSource, source: src, attempt: attempt, response: response, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
 	})
 }
 
-// ResponseFor implements origin.Stream.
+// ResponseFor implements source.Stream.
 func (s *Stream) ResponseFor(name string) ([]*core.Subscription, error) {
 	return s.Env.Host.ServeDirect(s, name)
 }

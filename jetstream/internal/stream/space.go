@@ -2,8 +2,8 @@ package stream
 
 import "github.com/midge-nats/midge/jetstream/api"
 
-// Space is a Host that knows of full disks. [J-70]
-type Space interface {
+// spaceHost is a Host that knows of full disks. [J-70]
+type spaceHost interface {
 	// IsDiskFull reports whether this server refuses messages for lack of disk space.
 	IsDiskFull() bool
 	// LacksSpace reports whether full disks keep a stream from storing size more bytes.
@@ -11,17 +11,14 @@ type Space interface {
 }
 
 func (s *Stream) isDiskFull() bool {
-	space, ok := s.Env.Host.(Space)
+	space, ok := s.Env.Host.(spaceHost)
 	return ok && space.IsDiskFull()
 }
 
-// refuses returns an error if size more bytes exceed a limit, or the space on the disks.
-func (s *Stream) refuses(c *api.StreamConfig, size int64) *api.Error {
-	if space, ok := s.Env.Host.(Space); ok && space.LacksSpace(c, size) {
+// checkLimits returns an error if size more bytes exceed a limit, or the space on the disks.
+func (s *Stream) checkLimits(c *api.StreamConfig, size int64) *api.Error {
+	if space, ok := s.Env.Host.(spaceHost); ok && space.LacksSpace(c, size) {
 		return api.ErrInsufficientResources
 	}
 	return s.Env.Host.Refuses(c, size)
 }
-
-// ExpectsMessages reports whether the next part that Install takes has messages.
-func (sm *StateMachine) ExpectsMessages() bool { return sm.target.ExpectsMessages() }

@@ -28,7 +28,7 @@ type Stream struct {
 	Dir        string // of a file stream; "" for a memory stream
 	Created    time.Time
 	Replicated bool // the stream is replicated, or about to be
-	// Identity is given to a new store, and is the same on all copies; 0 generates one.
+	// Identity is given to a new store, and is the same on all replicas; 0 generates one.
 	Identity uint64
 	inbox    *inbox
 	quit     chan struct{} // closed to end the loop
@@ -37,21 +37,21 @@ type Stream struct {
 	log      entryLog // immutable once the store is open
 	// events are callbacks from the stream's Raft group, nil if it has none. The field is immutable
 	// once the goroutine runs.
-	events *queue.Queue[func()]
-	giveUp func(error) // makes a replicated stream step down
+	events   *queue.Queue[func()]
+	stepDown func(error) // makes a replicated stream step down
 
 	config         atomic.Pointer[api.StreamConfig] // immutable once stored
 	failed         atomic.Pointer[error]            // why the stream is read only, nil if it is not
 	used           atomic.Int64                     // bytes that count for the account
-	shown          atomic.Int64                     // consumers that users see
-	committedIndex atomic.Uint64                    // index of the last turn that is agreed on, where there are copies
+	numVisible     atomic.Int64                     // consumers that users see
+	committedIndex atomic.Uint64                    // index of the last turn that is committed, if the stream is replicated
 	unopened       atomic.Pointer[[]string]         // the keys of offline, for health checks; nil for none
 	key            atomic.Uint64                    // the name in a core.Position; 0 until it is needed
 	snapshots      atomic.Uint32                    // see Snapshots
 	stopping       atomic.Bool
 	sourceCount    atomic.Int64
 	savedIDs       atomic.Uint64 // the last sequence whose message id was saved
-	drain          drain         // by which upkeep stops a leader for a moment
+	drain          drain         // lets maintenance stop a leader briefly
 	maintenance    maintenance
 
 	busy sync.Mutex // held by whoever runs a turn, and so owns all below
@@ -66,27 +66,27 @@ type Stream struct {
 	timer     *time.Timer
 	armed     int64        // when timer fires, Unix nanoseconds; 0 for never
 	scratch   store.Record // for loading
-	ack       []byte       // scratch for answers
+	ack       []byte       // scratch for publish acknowledgements
 
 	changed   bool   // something is staged in the store
 	index     uint64 // of the last turn that has changed anything
-	committed uint64 // of the last turn that is agreed on
+	committed uint64 // of the last turn that is committed
 	dedupe    msgIDs // message ids, those of messages that are gone too
 
-	broken error    // why this copy of a replicated stream cannot go on, see unlessBroken
+	broken error    // why this replica has failed; see unlessBroken
 	halted error    // set by a panic, see guard
 	divert Diverter // nil except around a change of leader
 
-	subsMu    sync.Mutex           // guards subs where the stream has copies
+	subsMu    sync.Mutex           // guards subs if the stream is replicated
 	subs      []*core.Subscription // of the stream's subjects
 	transform *subject.Transform   // of incoming subjects, nil for none
 	republish *republishRule       // nil for none
-	// committedConfig is the configuration that all copies have, or are to have.
+	// committedConfig is the configuration that all replicas have or will have.
 	committedConfig *api.StreamConfig
 	orphaned        bool         // a restart lost consumers that may have retained messages
 	ending          bool         // the stream is being deleted
 	consumerEnv     consumer.Env // of the consumers; immutable once the store is open
-	sourceEnv       source.Env   // of the origins; immutable once the store is open
+	sourceEnv       source.Env   // of the mirror or sources; immutable once the store is open
 
 	leading
 }
@@ -158,7 +158,7 @@ func (s *Stream) freeWork() work {
 	if len(s.effects) > 0 && s.isReplicated() {
 		return work{}
 	}
-	if n := len(s.waiting); n > 0 { // the chunks are returned once it is agreed on
+	if n := len(s.waiting); n > 0 { // the chunks are returned once it is committed
 		s.waiting[n-1].chunks = append(s.waiting[n-1].chunks, s.work.chunks...)
 		return work{items: s.work.items}
 	}
@@ -167,7 +167,7 @@ func (s *Stream) freeWork() work {
 
 // endTurn flushes what the turn has sent, arranges the next wake-up and unlocks busy.
 func (s *Stream) endTurn() {
-	s.maintenance.pace.NoteActive()
+	s.maintenance.pace.noteActive()
 	s.publisher.EndBatch()
 	if len(s.runnable) > 0 {
 		s.inbox.signal()
@@ -195,7 +195,7 @@ func (s *Stream) Work() {
 
 // runQuickTurn is the body of Work. It unlocks busy.
 func (s *Stream) runQuickTurn() {
-	if !s.Messages.Quick() || !s.runLeftEvents() {
+	if !s.Messages.Quick() || !s.runQuietEvents() {
 		s.busy.Unlock()
 		s.inbox.signal()
 		return
@@ -224,8 +224,8 @@ func (s *Stream) runEvents() {
 	}
 }
 
-// runLeftEvents is runEvents for Work. It reports whether Work may go on to run a turn.
-func (s *Stream) runLeftEvents() bool {
+// runQuietEvents is runEvents for Work. It reports whether Work may go on to run a turn.
+func (s *Stream) runQuietEvents() bool {
 	if s.events == nil {
 		return true
 	}
@@ -233,27 +233,27 @@ func (s *Stream) runLeftEvents() bool {
 	for _, do := range events {
 		do()
 	}
-	return ok && !s.must && !s.pause.Active() && !s.drain.IsWanted() // else isStuck has to decide
+	return ok && !s.mustCommit && !s.pause.isActive() && !s.drain.isRequested() // otherwise isStuck must decide
 }
 
 // isStuck reports whether a replicated stream must not begin a turn: the previous one could not be
-// proposed yet, or a follower waiting for the state, the store's upkeep or its next segment needs all
-// turns to be agreed on. Meanwhile the inbox is not read, so it fills and publishers are refused.
+// proposed yet, or a follower waiting for a snapshot, the store's maintenance or its next segment needs all
+// turns to be committed. Meanwhile the inbox is not read, so it fills and publishers are refused.
 func (s *Stream) isStuck() bool {
 	if s.events == nil {
 		return false
 	}
-	draining := s.drain.IsWanted()
-	if s.must = s.must || draining && s.changed; s.must || s.pause.Active() {
+	draining := s.drain.isRequested()
+	if s.mustCommit = s.mustCommit || draining && s.changed; s.mustCommit || s.pause.isActive() {
 		s.commitTurn()
 	}
 	if draining && !s.hasUncommitted() {
-		s.drain.NoteDone()
+		s.drain.signalDone()
 	}
-	return s.must || draining || s.pause.Active() || s.committed < s.index && s.FileStore().IsSegmentFull()
+	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
 }
 
-// waitForGroup frees busy for a stream that is stuck. Its timers and consumers wait too: the next event of
+// waitForGroup unlocks busy for a stream that is stuck. Its timers and consumers wait too: the next event of
 // the group wakes it.
 func (s *Stream) waitForGroup() {
 	s.publisher.EndBatch()
@@ -267,7 +267,7 @@ func (s *Stream) turnBytes() int {
 	if s.events == nil {
 		return math.MaxInt
 	}
-	return TurnBytes
+	return maxTurnBytes
 }
 
 // Limits on the deliveries that Work makes on a client's goroutine.
@@ -298,10 +298,10 @@ func (s *Stream) runTurn() {
 // in memory twice.
 const commitBytes = 8 << 20
 
-// commitTurn makes durable what was done so far, and sends the answers.
+// commitTurn makes durable what was done so far, and sends the responses.
 func (s *Stream) commitTurn() {
 	s.appendAccepted()
-	if s.must && !s.commit() {
+	if s.mustCommit && !s.commit() {
 		return
 	}
 	s.finishEffects()
@@ -320,7 +320,7 @@ func (s *Stream) handle(it *item) {
 		s.publish(it)
 		return
 	case itemSource:
-		it.source.Handle(&source.Message{Attempt: it.attempt, Response: it.answer, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
+		it.source.Handle(&source.Message{Attempt: it.attempt, Response: it.response, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 		return
 	}
 	s.appendAccepted() // the item must see earlier publishes
@@ -335,7 +335,7 @@ func (s *Stream) handle(it *item) {
 // deliver lets each runnable consumer deliver up to budget messages.
 func (s *Stream) deliver(budget int) {
 	list := s.runnable
-	s.runnable = s.resting[:0]
+	s.runnable = s.spareRunnable[:0]
 	for _, c := range list {
 		c.Runnable = false
 		if c.Deliver(budget) {
@@ -343,13 +343,13 @@ func (s *Stream) deliver(budget int) {
 		}
 	}
 	clear(list)
-	s.resting = list
+	s.spareRunnable = list
 }
 
 // commitDeliveries commits again if consumers of a replicated stream have queued deliveries.
 func (s *Stream) commitDeliveries() {
 	if len(s.effects) > 0 && s.isReplicated() {
-		s.must = true
+		s.mustCommit = true
 		s.commitTurn()
 	}
 }
@@ -395,13 +395,13 @@ func (s *Stream) countUsage() {
 // ErrNotLeader on a follower, ErrStreamGone if the stream stops first, or the commit's error.
 func (s *Stream) Call(fn func()) error {
 	return s.Read(func() {
-		s.must = true
+		s.mustCommit = true
 		fn()
 	})
 }
 
-// Read runs fn on the goroutine of a stream that leads, and returns when it is sure that no other copy
-// had taken over by then: what fn has read was not out of date.
+// Read runs fn on the leader's goroutine, and returns once the group has confirmed that this replica
+// was still the leader, so that fn has read nothing stale.
 func (s *Stream) Read(fn func()) error {
 	err := ErrNotLeader
 	if failed := s.RunThen(func() {

@@ -1,30 +1,141 @@
 package stream
 
-// Hot path.
-
 import (
+	"errors"
+	"sync"
+	"time"
+
 	"github.com/midge-nats/midge/core"
 )
 
-// throttle slows down a publisher on this server, whose message of size bytes has just been queued,
-// if the stream is behind. [J-30]
-func (s *Stream) throttle(p *core.Publisher, size int) {
-	in := s.inbox
-	if b, _ := in.backlog(); b.IsShort() {
-		return
-	}
-	in.throttleOnce.Do(func() { in.throttle = NewThrottle(s.Env.Broker, in.maxBytes, s.InboxBacklog) })
-	if in.throttle.Add(size) {
-		p.Throttle(in.throttle)
-	}
+// Backlog is the state of the inbox of a stream's leader, in bytes.
+type Backlog struct {
+	Server   string `json:"server,omitempty"`
+	Received int64  `json:"received"` // since the stream was opened on that server
+	Queued   int64  `json:"queued"`
+	Limit    int64  `json:"limit"` // above which publishes are refused
 }
 
-// InboxBacklog returns how far the stream is behind its publishers, or ingress.ErrNoBacklog if it has
-// stopped. Any goroutine may call it.
-func (s *Stream) InboxBacklog() (Backlog, error) {
-	b, open := s.inbox.backlog()
-	if !open {
-		return b, ErrNoBacklog
+const (
+	// A leader may be behind by 1/queueShare of its limit before publishers wait, and each server may
+	// send 1/windowShare of the limit on top. So 14 servers can publish at full speed at once.
+	queueShare  = 8
+	windowShare = 16
+	// A server asks the leader when 1/pollShare of its window is used, so that the response usually
+	// arrives before any publisher has to wait.
+	pollShare = 4
+
+	// stallTimeout is how long publishers wait for a stream that makes no progress.
+	stallTimeout        = 5 * time.Second
+	backlogPollInterval = 5 * time.Millisecond
+)
+
+// IsShort reports whether the queue is so short that publishers need not wait.
+func (b *Backlog) IsShort() bool { return b.hasReached(b.Received) }
+
+// hasReached reports whether the stream has processed nearly all of its first received bytes. Waiting
+// for a position rather than for a short queue is fair: later publishers cannot starve earlier ones.
+func (b *Backlog) hasReached(received int64) bool { return b.taken()+b.Limit/queueShare >= received }
+
+func (b *Backlog) taken() int64 { return b.Received - b.Queued }
+
+// ErrNoBacklog means that asking again is pointless: the stream is gone, or its leader has a version
+// that does not report a backlog.
+var ErrNoBacklog = errors.New("the stream reports no backlog")
+
+// Throttle limits how far the publishers of one server get ahead of one stream. It implements
+// core.Throttle. Any goroutine may use it.
+type Throttle struct {
+	// Immutable after construction.
+	broker       *core.Broker
+	window       int64
+	fetchBacklog func() (Backlog, error)
+
+	last Backlog // the latest response; owned by the goroutine that asks
+
+	mu      sync.Mutex // guards the fields below
+	sent    int64      // bytes that the stream is not known to have space for
+	polling bool
+	stalled bool          // waiting does not help, so publishers continue and may be refused
+	relief  chan struct{} // nil while nobody waits
+}
+
+// NewThrottle returns the throttle of a stream whose inbox holds limit bytes. ask returns the backlog
+// of its leader, and may block for a few seconds.
+func NewThrottle(b *core.Broker, limit int, request func() (Backlog, error)) *Throttle {
+	return &Throttle{broker: b, window: max(int64(limit)/windowShare, 1), fetchBacklog: request}
+}
+
+// Add counts size bytes that were sent to the stream, and reports whether their publisher has to wait.
+func (t *Throttle) Add(size int) (wait bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sent += int64(size)
+	if !t.polling && t.isDueLocked() {
+		t.polling = true
+		t.broker.Go("stream throttle", t.confirm)
 	}
-	return b, nil
+	return t.isFullLocked()
+}
+
+func (t *Throttle) isDueLocked() bool  { return t.sent > t.window/pollShare }
+func (t *Throttle) isFullLocked() bool { return t.sent >= t.window && !t.stalled }
+
+// Relief implements core.Throttle.
+func (t *Throttle) Relief() <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.isFullLocked() {
+		return nil
+	}
+	if t.relief == nil {
+		t.relief = make(chan struct{})
+	}
+	return t.relief
+}
+
+// confirm frees the window as the stream catches up. It ends when little of the window is in use.
+func (t *Throttle) confirm() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for t.isDueLocked() {
+		sent := t.sent
+		t.mu.Unlock()
+		caughtUp := t.awaitStream()
+		t.mu.Lock()
+		t.sent, t.stalled = t.sent-sent, !caughtUp
+		if t.relief != nil {
+			close(t.relief)
+			t.relief = nil
+		}
+	}
+	t.polling = false
+}
+
+// awaitStream waits until the stream has processed nearly all that it has received so far. It returns
+// false if the stream makes no progress, or has no leader, for stallTimeout.
+func (t *Throttle) awaitStream() bool {
+	var goal *Backlog
+	for deadline := time.Now().Add(stallTimeout); time.Now().Before(deadline); <-time.After(backlogPollInterval) {
+		b, err := t.fetchBacklog()
+		if errors.Is(err, ErrNoBacklog) {
+			return false
+		} else if err != nil {
+			continue
+		}
+		if goal == nil || b.Server != goal.Server || b.Received < goal.Received {
+			goal = &b
+		}
+		moved := b.Server != t.last.Server || b.taken() != t.last.taken()
+		if t.last = b; b.hasReached(goal.Received) {
+			return true
+		}
+		if moved {
+			deadline = time.Now().Add(stallTimeout)
+			t.mu.Lock()
+			t.stalled = false
+			t.mu.Unlock()
+		}
+	}
+	return false
 }

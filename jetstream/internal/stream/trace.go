@@ -30,15 +30,15 @@ func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, del
 		kept.SetBody(m.Subject, m.Header, m.Payload)
 		s.effects = append(s.effects, effect{fn: func(err error) {
 			if err == nil {
-				s.reportLife(what, at, &kept, consumer, deliveries)
+				s.reportLifecycle(what, at, &kept, consumer, deliveries)
 			}
 		}})
 		return
 	}
-	s.reportLife(what, at, m, consumer, deliveries)
+	s.reportLifecycle(what, at, m, consumer, deliveries)
 }
 
-func (s *Stream) reportLife(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
+func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
 	if s.Env.Lifecycle {
 		c := s.consumers[consumer]
 		r := events.Lifecycle{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
@@ -60,7 +60,7 @@ func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries ui
 	at := s.clock.Now()
 	s.effects = append(s.effects, effect{fn: func(err error) {
 		if err == nil {
-			s.reportLife(typ, at, &m, consumer, deliveries)
+			s.reportLifecycle(typ, at, &m, consumer, deliveries)
 		}
 	}})
 }

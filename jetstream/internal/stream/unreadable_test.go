@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// unreadable is a store whose disk does not answer.
+// unreadable is a store whose reads fail.
 type unreadable struct {
 	store.Stream
 	t     *testing.T
@@ -23,8 +23,8 @@ func (u *unreadable) Next(*store.Filter, uint64, *store.Record) (uint64, error) 
 	return 0, errors.New("input/output error")
 }
 
-// A stream of interest whose disk does not answer looks for what nobody needs, and gives up.
-func TestUnreadableStreamIsLeft(t *testing.T) {
+// The search for unneeded messages gives up when the store's reads fail.
+func TestRetentionGivesUpOnReadErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{
 			Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Retention: api.WorkQueueRetention,
@@ -34,7 +34,7 @@ func TestUnreadableStreamIsLeft(t *testing.T) {
 		b.send("s.1", "", "text")
 		messages := b.stream.Messages
 		b.stream.Messages = &unreadable{Stream: messages, t: t}
-		b.stream.dropUseless(nil, func(uint64, []byte) bool { return true })
+		b.stream.removeUnneeded(nil, func(uint64, []byte) bool { return true })
 		b.stream.Messages = messages
 		if n := messages.State().Messages; n != 1 {
 			t.Errorf("%d messages are left, want 1", n)

@@ -8,13 +8,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// A message that had come to a leader, and that it had not looked at when another copy took over,
-// changes nothing: the copy goes on with what the new leader does.
-func TestMessageForTheLeaderBefore(t *testing.T) {
+// A message that is still in a leader's inbox when it steps down changes nothing: the replica goes on
+// to apply the new leader's entries.
+func TestQueuedPublishAfterStepDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.FileStorage, MaxMsgs: -1, MaxBytes: -1, MaxMsgSize: -1, MaxMsgsPerSubject: -1})
 		defer b.stop()
-		b.share(t)
+		b.replicate(t)
 		former := b.stream
 		b.publish("s", "_INBOX.x", "", "late")
 		if err := former.stopLeading(former.Messages.(*file.Store).Rollback); err != nil {
@@ -27,12 +27,12 @@ func TestMessageForTheLeaderBefore(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.turn(action{do: func(b *bench) { b.publish("s", "_INBOX.x", "", "text") }})
-		if err := b.agree(); err != nil {
+		if err := b.commit(); err != nil {
 			t.Fatal(err)
 		}
-		for _, s := range b.copies {
+		for _, s := range b.replicas {
 			if st := s.Messages.State(); st.Messages != 1 {
-				t.Errorf("a copy has %d messages", st.Messages)
+				t.Errorf("a replica has %d messages", st.Messages)
 			}
 		}
 	})

@@ -8,9 +8,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// TotalsMismatch is the error of a copy that has applied the same entries as its leader but has other totals.
+// TotalsMismatch is the error of a replica that has applied the same entries as its leader but has
+// different totals.
 type TotalsMismatch struct {
-	Index       uint64 // of the entry behind which they differ
+	Index       uint64 // of the entry after which they differ
 	Leader, Own catchup.Totals
 }
 
@@ -33,7 +34,8 @@ func withTotals(notes []note, s store.Stream) []note {
 	return notes
 }
 
-// compareTotals returns a Difference if a copy that has applied an entry has other totals than its leader had.
+// compareTotals returns a TotalsMismatch if a replica that has applied an entry has totals that differ
+// from the leader's.
 func compareTotals(index uint64, notes []note, s store.Stream) error {
 	for i := range notes {
 		if notes[i].Kind != noteTotals {

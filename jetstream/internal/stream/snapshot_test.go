@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A copy that is given another one's state is killed, or loses power, at any moment of the first
-// part. If its consumers are gone by then it says that it has nothing, so that it gets them again.
+// A replica is killed, or loses power, at any point while it installs the first part of a snapshot. If
+// its consumers are gone by then, it reports applied index 0, so that it receives them again.
 func TestInstallIsInterrupted(t *testing.T) {
 	from, to := testutil.Seeds(20)
 	lacking := 0
@@ -37,7 +37,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 				err = s.Messages.Sync()
 			}
 			if err != nil || sm.Applied() == 0 {
-				t.Fatalf("the copy begins with change %d, %v", sm.Applied(), err)
+				t.Fatalf("the replica starts at index %d, %v", sm.Applied(), err)
 			}
 
 			var wrecks []*vfs.Mem
@@ -48,7 +48,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 			_, err = sm.InstallSnapshot(9, nil, true)
 			m.bench.disk.SetHook(nil)
 			if err == nil {
-				t.Error("an empty part is taken")
+				t.Error("an empty part is accepted")
 			}
 			for i, wreck := range append(wrecks, disk.Clone()) {
 				consumers := 0
@@ -59,7 +59,7 @@ func TestInstallIsInterrupted(t *testing.T) {
 				if applied := b.stream.Messages.State().Applied; consumers == 0 {
 					lacking++
 					if applied != 0 {
-						t.Errorf("seed %d, wreck %d: the copy has no consumers, and says that it has everything up to change %d", seed, i, applied)
+						t.Errorf("seed %d, wreck %d: the replica has no consumers, but reports applied index %d", seed, i, applied)
 					}
 				}
 				b.stop()
@@ -67,6 +67,6 @@ func TestInstallIsInterrupted(t *testing.T) {
 		})
 	}
 	if lacking == 0 {
-		t.Error("no copy has lost its consumers")
+		t.Error("no replica has lost its consumers")
 	}
 }

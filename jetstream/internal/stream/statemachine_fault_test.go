@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// startWithConsumer returns three copies that are the same and have consumer EACH. N1 leads.
+// startWithConsumer returns three identical replicas with consumer EACH. N1 leads.
 func startWithConsumer(t *testing.T) *members {
 	all := newMembers(t, 1)
 	t.Cleanup(all.stopAll)
@@ -32,11 +32,11 @@ func (all *members) stepUntil(what string, done func() bool) {
 	}
 }
 
-// handOverTo asks whoever leads to hand over to a server.
-func (all *members) handOverTo(to *member) {
+// transferTo asks the current leader to transfer leadership to a server.
+func (all *members) transferTo(to *member) {
 	for _, m := range all.servers {
 		if m != to && m.host != nil && m.host.Group(groupName).Leads() {
-			_ = m.host.Group(groupName).TransferLeadership(to.name) // it is asked again
+			_ = m.host.Group(groupName).TransferLeadership(to.name) // the caller retries
 		}
 	}
 }
@@ -44,15 +44,15 @@ func (all *members) handOverTo(to *member) {
 func (all *members) moveLead(to *member) {
 	all.t.Helper()
 	all.stepUntil(to.name+" leads", func() bool {
-		all.handOverTo(to)
+		all.transferTo(to)
 		return to.bench.stream.isLeading()
 	})
-	to.bench.turn(action{do: func(b *bench) { b.publish("s.1", "", "", "for all copies to apply") }})
-	all.stepUntil("all copies are the same", all.settled)
+	to.bench.turn(action{do: func(b *bench) { b.publish("s.1", "", "", "for all replicas to apply") }})
+	all.stepUntil("all replicas are the same", all.settled)
 }
 
 // A consumer whose file is damaged on one server is offline only while that server leads, and an update
-// writes the file anew. [J-68]
+// rewrites the file. [J-68]
 func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
@@ -69,7 +69,7 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 		good.bench.turn(action{do: func(b *bench) {
 			b.call(func() {
 				next := *b.stream.Consumer("EACH").Config()
-				next.Description = "anew"
+				next.Description = "updated"
 				if err := b.stream.UpdateConsumer(b.stream.Consumer("EACH"), &next); err != nil {
 					t.Error(err)
 				}
@@ -82,8 +82,8 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 	})
 }
 
-// A copy that lacks the descriptors to open a consumer gives up, and does not lead without it. [J-70]
-func TestCopyDoesNotLeadWithoutAConsumer(t *testing.T) {
+// A replica that lacks the descriptors to open a consumer gives up, and does not lead without it. [J-70]
+func TestReplicaDoesNotLeadWithoutAConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
 		short := all.servers[1]
@@ -95,7 +95,7 @@ func TestCopyDoesNotLeadWithoutAConsumer(t *testing.T) {
 			return nil
 		})
 		all.stepUntil("it leads or gives up", func() bool {
-			all.handOverTo(short)
+			all.transferTo(short)
 			return short.broken || short.host == nil || short.bench.stream.isLeading()
 		})
 		if short.host != nil && !short.broken {
@@ -104,7 +104,7 @@ func TestCopyDoesNotLeadWithoutAConsumer(t *testing.T) {
 	})
 }
 
-// send has a leader take message n of the clients.
+// send publishes the clients' message n to a leader.
 func (m *member) send(n int) {
 	all := m.all
 	for len(all.sent) <= n {
@@ -113,7 +113,7 @@ func (m *member) send(n int) {
 	m.bench.turn(action{do: func(b *bench) { all.publish(b, n) }})
 }
 
-// failingLog fails to take one turn.
+// failingLog fails to commit one turn.
 type failingLog struct {
 	entryLog
 	failed bool
@@ -127,8 +127,8 @@ func (l *failingLog) Commit(last uint64, changed bool, notes []note) (uint64, bo
 	return l.entryLog.Commit(last, changed, notes)
 }
 
-// A leader that could not propose a turn acknowledges nothing of it, although its stream goes on until
-// the group has heard of that. [JC-80]
+// A leader that could not propose a turn acknowledges nothing of it, although its stream keeps running
+// until the group learns of the failure. [JC-80]
 func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
@@ -139,14 +139,14 @@ func TestFailedTurnIsNotAcknowledged(t *testing.T) {
 		stuck := s.isStuck() // as the stream's goroutine asks next
 		s.publisher.EndBatch()
 		if len(all.stored) > 0 || !stuck {
-			t.Errorf("acknowledged are %v, which no other copy has; the stream is stuck: %v", all.stored, stuck)
+			t.Errorf("acknowledged are %v, which no other replica has; the stream is stuck: %v", all.stored, stuck)
 		}
 	})
 }
 
 // A follower that could not apply an entry applies none of the next ones, which are on their way already.
-// It has all of them when it is opened anew. [JC-97]
-func TestCopySkipsNoEntry(t *testing.T) {
+// It has all of them after it is reopened. [JC-97]
+func TestFollowerSkipsNoEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
 		follower := all.servers[1]
@@ -163,13 +163,14 @@ func TestCopySkipsNoEntry(t *testing.T) {
 		}
 		all.stepUntil("it has failed", func() bool { return follower.broken || follower.host == nil })
 		all.stepUntil("all have applied everything", all.settled)
-		if err := all.judge(); err != nil || len(all.stored) != 5 {
+		if err := all.verify(); err != nil || len(all.stored) != 5 {
 			t.Errorf("%d of 5 are acknowledged: %v", len(all.stored), err)
 		}
 	})
 }
 
-// A copy that is killed right after it has got the state knows the ids of messages that are gone. [J-23]
+// A replica that is killed right after it has installed a snapshot knows the ids of messages that are
+// gone. [J-23]
 func TestInstalledIDsSurviveAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := startWithConsumer(t)
@@ -185,7 +186,7 @@ func TestInstalledIDsSurviveAKill(t *testing.T) {
 			})
 		}})
 		before := all.installed
-		all.stepUntil("it has the state", func() bool {
+		all.stepUntil("it has installed a snapshot", func() bool {
 			all.wantAll()
 			return all.installed > before
 		})
@@ -194,7 +195,7 @@ func TestInstalledIDsSurviveAKill(t *testing.T) {
 			t.Fatal(err)
 		}
 		seq := all.stored["text 0"]
-		if id := late.bench.stream.dedupe.FindID(seq); id != "0" {
+		if id := late.bench.stream.dedupe.findID(seq); id != "0" {
 			t.Errorf("message %d has the id %q, want 0", seq, id)
 		}
 	})

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A leader whose clients never pause shows its state to a new copy all the same: it begins nothing
-// new until what it has done is agreed on, and goes on when it has answered.
-func TestBusyLeaderShowsItsState(t *testing.T) {
+// A leader whose clients never pause still sends a snapshot to a new replica: it starts no turn until
+// its changes are committed, and continues once it has responded.
+func TestBusyLeaderSendsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := &members{t: t, rng: rand.New(rand.NewPCG(1, 1)), stored: map[string]uint64{}, delivered: map[uint64]string{}, done: map[uint64]bool{}}
 		for i := range all.servers {
@@ -24,7 +24,7 @@ func TestBusyLeaderShowsItsState(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer m.stop(false)
-		if _, err := m.host.Bootstrap(groupName, machine{m.copy, m}); err != nil {
+		if _, err := m.host.Bootstrap(groupName, machine{m.sm, m}); err != nil {
 			t.Fatal(err)
 		}
 		write := func() {
@@ -32,24 +32,24 @@ func TestBusyLeaderShowsItsState(t *testing.T) {
 				m.host.Written(b, b.Write())
 			}
 		}
-		for !m.copy.stream.isLeading() {
+		for !m.sm.stream.isLeading() {
 			m.host.Tick()
 			write()
 		}
 		s := m.bench.stream
 		m.bench.turn(action{do: func(b *bench) { b.publish("s.1", "", "", "text") }})
-		if _, err := m.copy.Snapshot(m.copy.Applied(), nil); !errors.Is(err, store.ErrUncommitted) {
-			t.Fatalf("it shows what is not agreed on: %v", err)
+		if _, err := m.sm.Snapshot(m.sm.Applied(), nil); !errors.Is(err, store.ErrUncommitted) {
+			t.Fatalf("the snapshot includes uncommitted changes: %v", err)
 		}
 		if !s.isStuck() {
-			t.Error("it takes more before it has shown its state")
+			t.Error("the leader starts a turn before it has sent the snapshot")
 		}
 		write()
-		if part, err := m.copy.Snapshot(m.copy.Applied(), nil); err != nil || len(part) == 0 {
-			t.Errorf("it does not show its state: %v", err)
+		if part, err := m.sm.Snapshot(m.sm.Applied(), nil); err != nil || len(part) == 0 {
+			t.Errorf("the leader sends no snapshot: %v", err)
 		}
 		if s.isStuck() {
-			t.Error("it does not go on")
+			t.Error("the leader stays paused")
 		}
 	})
 }

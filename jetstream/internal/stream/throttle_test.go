@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	limit = 16 << 20
-	chunk = 128 << 10
+	inboxLimit   = 16 << 20
+	publishBytes = 128 << 10
 )
 
 // fakeInbox is a stream that takes rate bytes a second.
@@ -31,21 +31,21 @@ func (in *fakeInbox) receive(size int64) (Backlog, error) {
 	defer in.mu.Unlock()
 	b := &in.backlog
 	b.Queued = max(b.Queued-int64(time.Since(in.at).Seconds()*float64(in.rate)), 0) + size
-	b.Received, b.Limit = b.Received+size, limit
+	b.Received, b.Limit = b.Received+size, inboxLimit
 	in.at, in.most = time.Now(), max(in.most, b.Queued)
 	return *b, in.err
 }
 
 func (in *fakeInbox) throttle() *Throttle {
-	return NewThrottle(core.New(new(group.Group), nil), limit, func() (Backlog, error) { return in.receive(0) })
+	return NewThrottle(core.New(new(group.Group), nil), inboxLimit, func() (Backlog, error) { return in.receive(0) })
 }
 
 // publish sends size bytes as a connection does, and returns how long that takes.
 func (in *fakeInbox) publish(t *Throttle, size int) time.Duration {
 	began := time.Now()
-	for range size / chunk {
-		_, _ = in.receive(chunk)
-		for t.Add(chunk); ; {
+	for range size / publishBytes {
+		_, _ = in.receive(publishBytes)
+		for t.Add(publishBytes); ; {
 			relief := t.Relief()
 			if relief == nil {
 				break
@@ -74,19 +74,19 @@ func TestServersShareASlowStream(t *testing.T) {
 		wg.Wait()
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		if in.most > limit {
+		if in.most > inboxLimit {
 			t.Errorf("the inbox had %d bytes, more than its limit", in.most)
 		}
 	})
 }
 
-func TestNobodyWaitsInVain(t *testing.T) {
+func TestThrottleGivesUpOnStalledStream(t *testing.T) {
 	for name, c := range map[string]struct {
 		err  error
 		most time.Duration
 	}{
-		"frozen stream":   {nil, StallTimeout},
-		"no leader":       {errors.New("no leader"), StallTimeout},
+		"frozen stream":   {nil, stallTimeout},
+		"no leader":       {errors.New("no leader"), stallTimeout},
 		"earlier version": {ErrNoBacklog, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,15 +94,15 @@ func TestNobodyWaitsInVain(t *testing.T) {
 				defer settle()
 				in := &fakeInbox{err: c.err}
 				throttle := in.throttle()
-				if took := in.publish(throttle, 10*limit); took < c.most || took > c.most+time.Second {
+				if took := in.publish(throttle, 10*inboxLimit); took < c.most || took > c.most+time.Second {
 					t.Errorf("the publisher waits %v, want %v", took, c.most)
 				}
 				in.mu.Lock()
-				in.rate, in.err = limit, nil
+				in.rate, in.err = inboxLimit, nil
 				in.mu.Unlock()
 				settle()
-				if took := in.publish(throttle, 10*limit); c.most > 0 && took < 9*time.Second {
-					t.Errorf("once the stream goes on the publisher takes %v, and is not slowed down", took)
+				if took := in.publish(throttle, 10*inboxLimit); c.most > 0 && took < 9*time.Second {
+					t.Errorf("once the stream resumes, the publisher takes %v, and is not slowed down", took)
 				}
 			})
 		})
@@ -127,7 +127,7 @@ func TestIndex(t *testing.T) {
 	want("a.x", "")
 	want("c", "A")
 	subject := []byte("b")
-	if n := testing.AllocsPerRun(100, func() { x.Forwarded(acc, subject, chunk) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { x.Forwarded(acc, subject, publishBytes) }); n != 0 {
 		t.Errorf("a forwarded message allocates %v times", n)
 	}
 	x.Remove(acc.Name(), "A")

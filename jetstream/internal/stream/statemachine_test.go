@@ -25,8 +25,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// members is a stream with three copies, each on a server of its own, and clients that follow
-// its leader. Everything happens in one goroutine, as a seed says.
+// members is a stream with three replicas, each on a server of its own, and clients that follow
+// its leader. Everything happens in one goroutine, determined by a seed.
 type members struct {
 	t       *testing.T
 	rng     *rand.Rand
@@ -34,7 +34,7 @@ type members struct {
 	links   [3][3][][]byte // frames on their way, from and to
 	cut     [3][3]bool
 	calm    bool
-	err     error // found by a copy
+	err     error // found by a replica
 
 	sent      []string          // texts of messages, by number
 	stored    map[string]uint64 // sequences that were acknowledged, by text
@@ -50,7 +50,7 @@ type member struct {
 	name  string
 	disk  *vfs.Mem
 	bench *bench
-	copy  *StateMachine
+	sm    *StateMachine
 	host  *raft.Host
 	batch *raft.Batch
 
@@ -75,7 +75,7 @@ func (all *members) stopAll() {
 	}
 }
 
-// Send implements quorum.Transport.
+// Send implements raft.Transport.
 func (m *member) Send(to string, frame []byte) {
 	for i, o := range m.all.servers {
 		if o.name == to && !m.all.cut[m.n][i] {
@@ -84,7 +84,7 @@ func (m *member) Send(to string, frame []byte) {
 	}
 }
 
-// machine is the copy as its group knows it.
+// machine adapts a StateMachine to raft.StateMachine.
 type machine struct {
 	*StateMachine
 	member *member
@@ -101,7 +101,7 @@ func (m *member) problem(err error) {
 	}
 }
 
-// failDisk has a few calls to the disk fail in a row, soon.
+// failDisk makes a few consecutive disk operations fail soon.
 func (m *member) failDisk() {
 	rng := m.all.rng
 	cause := []error{vfs.ErrIO, vfs.ErrNoSpace, syscall.EMFILE}[rng.IntN(3)]
@@ -122,7 +122,7 @@ func (m machine) Lead(uint64) {
 func (m machine) Follow(string) { m.problem(m.StateMachine.Follow()) }
 func (m machine) End(err error) { m.problem(err) }
 
-// Apply and Release keep their errors from the group, which in a server hears of them only later.
+// Apply and Committed hide their errors from the group, which in a server learns of them only later.
 func (m machine) Apply(index uint64, text []byte) error {
 	m.problem(m.StateMachine.Apply(index, text))
 	return nil
@@ -134,14 +134,14 @@ func (m machine) Committed(index uint64) error {
 }
 
 func (m machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
-	ask, err := m.StateMachine.InstallSnapshot(index, part, first)
-	if ask == nil && err == nil {
+	request, err := m.StateMachine.InstallSnapshot(index, part, first)
+	if request == nil && err == nil {
 		m.member.all.installed++
 	}
-	return ask, err
+	return request, err
 }
 
-// Propose implements entry.Proposer.
+// Propose implements Proposer.
 func (m *member) Propose(entry func(index uint64) []byte) error {
 	if m.host == nil || m.host.Group(groupName) == nil {
 		return raft.ErrNotLeader
@@ -149,11 +149,11 @@ func (m *member) Propose(entry func(index uint64) []byte) error {
 	return m.host.Group(groupName).Propose(entry)
 }
 
-// ReadIndex implements entry.Proposer.
+// ReadIndex implements Proposer.
 func (m *member) ReadIndex() uint64 {
 	if m.host != nil && m.host.Group(groupName) != nil {
-		if question, err := m.host.Group(groupName).ReadIndex(); err == nil {
-			return question
+		if request, err := m.host.Group(groupName).ReadIndex(); err == nil {
+			return request
 		}
 	}
 	return math.MaxUint64
@@ -168,7 +168,7 @@ func (m *member) start() error {
 	m.bench = newBenchOn(m.all.t, m.disk, cfg)
 	m.bench.watch = m.hear
 	var err error
-	m.copy, err = m.bench.stream.Replicate(m, m.problem)
+	m.sm, err = m.bench.stream.Replicate(m, m.problem)
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (m *member) start() error {
 	if err != nil {
 		return err
 	}
-	x := machine{m.copy, m}
+	x := machine{m.sm, m}
 	m.host, err = raft.Open(raft.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) raft.StateMachine { return x }, AllCurrent: func() bool { return true }})
 	if err != nil || len(m.host.Saved()) == 0 {
 		return err
@@ -204,7 +204,7 @@ func (m *member) stop(power bool) {
 	}
 }
 
-// hear notes what clients are told.
+// hear records what clients receive.
 func (m *member) hear(x *core.Msg) {
 	all := m.all
 	if t, ok := consumer.ParseAck(x.Reply); ok {
@@ -241,7 +241,7 @@ func (m *member) hear(x *core.Msg) {
 	all.stored[all.sent[n]] = a.Seq
 }
 
-// work has the clients do something with a leader, and consumers deliver.
+// work performs a random client action on a leader, and lets its consumers deliver.
 func (m *member) work() {
 	all, b := m.all, m.bench
 	a := action{do: func(*bench) {}}
@@ -249,7 +249,7 @@ func (m *member) work() {
 	case all.calm:
 	case k < 6:
 		n := len(all.sent)
-		if n > 0 && all.rng.IntN(4) == 0 { // nobody has answered, or another one asks again
+		if n > 0 && all.rng.IntN(4) == 0 { // a retry, or a duplicate from another client
 			n = all.rng.IntN(n)
 		} else {
 			all.sent = append(all.sent, fmt.Sprint("text ", n))
@@ -318,20 +318,20 @@ func (all *members) step() error {
 			m.host.Written(b, b.Write())
 		}
 	case k < 910:
-		if g != nil && g.Leads() && m.copy.stream.isLeading() && (!m.broken || !m.copy.stream.isStuck()) {
+		if g != nil && g.Leads() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.isStuck()) {
 			if err = m.addConsumer(); err == nil {
 				m.work()
 			}
 		}
-	case k < 925: // the log forgets what is in the store
+	case k < 925: // truncate the log up to what the store has saved
 		if g != nil {
-			mark := m.copy.Mark()
-			if err = m.copy.Save(&mark); err == nil {
+			mark := m.sm.Mark()
+			if err = m.sm.Save(&mark); err == nil {
 				err = g.Synced(mark.Index)
 			}
 		}
 	case k < 930 && !all.calm:
-		all.trouble(m)
+		all.injectFault(m)
 		return nil
 	}
 	if b := m.host.Work(); b != nil {
@@ -343,7 +343,7 @@ func (all *members) step() error {
 	return all.err
 }
 
-func (all *members) trouble(m *member) {
+func (all *members) injectFault(m *member) {
 	switch k := all.rng.IntN(30); {
 	case k == 0:
 		m.stop(false)
@@ -357,43 +357,43 @@ func (all *members) trouble(m *member) {
 		all.cut = [3][3]bool{}
 	case k == 9:
 		if g := m.host.Group(groupName); g != nil {
-			_ = g.TransferLeadership("") // where nobody can take over it goes on
+			_ = g.TransferLeadership("") // without a successor it remains the leader
 		}
 	case k < 13:
 		m.failDisk()
 	}
 }
 
-// settled reports whether all copies are there and have the same.
+// settled reports whether all replicas are running and have applied everything.
 func (all *members) settled() bool {
 	var leader *Stream
 	for _, m := range all.servers {
 		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.hasUncommitted() {
 			return false
 		}
-		if m.copy.stream.isLeading() && m.host.Group(groupName).Leads() {
+		if m.sm.stream.isLeading() && m.host.Group(groupName).Leads() {
 			leader = m.bench.stream
 		}
 	}
-	return leader != nil && !slices.ContainsFunc(all.servers[:], func(m *member) bool { return m.copy.Applied() < leader.index })
+	return leader != nil && !slices.ContainsFunc(all.servers[:], func(m *member) bool { return m.sm.Applied() < leader.index })
 }
 
-// String shows where everybody is.
+// String describes the state of each server.
 func (all *members) String() string {
 	var b strings.Builder
 	for _, m := range all.servers {
 		if m.host == nil || m.host.Group(groupName) == nil {
-			fmt.Fprintf(&b, "\n%s has no copy", m.name)
+			fmt.Fprintf(&b, "\n%s has no replica", m.name)
 			continue
 		}
 		g, s := m.host.Group(groupName), m.bench.stream
-		fmt.Fprintf(&b, "\n%s: leader %q, copy leads %v, members %v; applied %d, turn %d, agreed %d, %d wait, changed %v, must %v, %d notes",
-			m.name, g.Leader(), m.copy.stream.isLeading(), g.Members(), m.copy.Applied(), s.index, s.committed, len(s.waiting), s.changed, s.must, len(s.notes))
+		fmt.Fprintf(&b, "\n%s: leader %q, replica leads %v, members %v; applied %d, turn %d, committed %d, %d wait, changed %v, must %v, %d notes",
+			m.name, g.Leader(), m.sm.stream.isLeading(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waiting), s.changed, s.mustCommit, len(s.notes))
 	}
 	return b.String()
 }
 
-// contents lists what a copy has.
+// contents lists what a replica has.
 func (m *member) contents() (list []string) {
 	s := m.bench.stream
 	var r store.Record
@@ -403,10 +403,10 @@ func (m *member) contents() (list []string) {
 		}
 		list = append(list, fmt.Sprintf("%d %s %q %s", r.Seq, r.Subject, r.Header, r.Payload))
 	}
-	return append(list, fmt.Sprintf("%d ids, the last one %s", len(s.dedupe.Rows()), s.dedupe.Last))
+	return append(list, fmt.Sprintf("%d ids, the last one %s", len(s.dedupe.rows()), s.dedupe.lastID))
 }
 
-// run runs one history: trouble begins when there are three copies.
+// run runs one history: trouble begins when there are three replicas.
 func (all *members) run(steps int) error {
 	for i := range all.servers {
 		all.servers[i] = &member{all: all, n: i, name: fmt.Sprint("N", i+1), disk: vfs.NewMem()}
@@ -417,14 +417,14 @@ func (all *members) run(steps int) error {
 		}
 	}
 	first := all.servers[0]
-	if _, err := first.host.Bootstrap(groupName, machine{first.copy, first}); err != nil {
+	if _, err := first.host.Bootstrap(groupName, machine{first.sm, first}); err != nil {
 		return err
 	}
 	for n := 0; n < steps || !all.settled(); n++ {
 		switch {
 		case n == steps:
 			all.calm, all.cut = true, [3][3]bool{}
-			all.mendDisks()
+			all.repairDisks()
 		case n > steps+500_000:
 			return fmt.Errorf("it does not settle:%s", all)
 		case all.calm && n < steps && all.settled():
@@ -437,11 +437,11 @@ func (all *members) run(steps int) error {
 			return fmt.Errorf("step %d: %w", n, err)
 		}
 	}
-	all.mendDisks()
-	return all.judge()
+	all.repairDisks()
+	return all.verify()
 }
 
-// wantAll tells the copies that each server is to have one, as the list of streams does.
+// wantAll assigns a replica to each server, as the meta group does.
 func (all *members) wantAll() {
 	for _, m := range all.servers {
 		if m.host != nil && m.host.Group(groupName) != nil {
@@ -450,14 +450,14 @@ func (all *members) wantAll() {
 	}
 }
 
-func (all *members) mendDisks() {
+func (all *members) repairDisks() {
 	for _, m := range all.servers {
 		m.bench.disk.SetHook(nil)
 	}
 }
 
-// judge looks whether all copies are the same, and have what was acknowledged.
-func (all *members) judge() error {
+// verify checks that all replicas are the same, and have what was acknowledged.
+func (all *members) verify() error {
 	want := all.servers[0].contents()
 	for _, m := range all.servers[1:] {
 		if got := m.contents(); !slices.Equal(got, want) {
@@ -473,15 +473,15 @@ func (all *members) judge() error {
 	return nil
 }
 
-// Three servers with a stream are killed, lose their power, have disks that fail and cannot hear each other.
+// Three servers with a replicated stream suffer kills, power loss, disk errors and partitions.
 // What its clients were told stays true: messages are stored once and under their sequences, and those
-// whose acknowledgement was confirmed do not come again. All copies are the same in the end.
+// whose acknowledgement was confirmed are not redelivered. All replicas are the same in the end.
 // [JC-44] [JC-80] [JC-97]
-func TestStreamWithCopies(t *testing.T) {
+func TestReplicatedStream(t *testing.T) {
 	from, to := testutil.Seeds(10)
 	var stored, done, installed, leaders, stops int
 	for seed := from; seed < to; seed++ {
-		cryptotest.SetGlobalRandom(t, seed) // the library draws its election timeouts there
+		cryptotest.SetGlobalRandom(t, seed) // etcd/raft draws its election timeouts from it
 		synctest.Test(t, func(t *testing.T) {
 			all := newMembers(t, seed)
 			defer all.stopAll()
@@ -492,5 +492,5 @@ func TestStreamWithCopies(t *testing.T) {
 			leaders, stops = leaders+all.leaders, stops+all.stops
 		})
 	}
-	t.Logf("seeds %d to %d: %d messages stored, %d acknowledgements confirmed, %d leaders, %d stops, %d states installed", from, to-1, stored, done, leaders, stops, installed)
+	t.Logf("seeds %d to %d: %d messages stored, %d acknowledgements confirmed, %d leaders, %d stops, %d snapshots installed", from, to-1, stored, done, leaders, stops, installed)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// full makes the disk full for messages, or gives it room again.
+// full makes the disk full for messages, or frees it again.
 func (b *bench) full(is bool) {
 	b.disk.SetHook(func(_ int, op vfs.Op, name string) error {
 		if is && op == vfs.OpWrite && strings.Contains(name, ".seg") {
@@ -21,13 +21,13 @@ func (b *bench) full(is bool) {
 	})
 }
 
-// send publishes a message and has it stored, or refused.
+// send publishes a message and runs the turn that stores or refuses it.
 func (b *bench) send(subj, header, payload string) {
 	b.turn(action{do: func(b *bench) { b.publish(subj, "_INBOX.x", header, payload) }})
 }
 
-// A schedule for which the disk had no room makes nothing, and the one that it was to
-// replace goes on. [J-70] [J-100]
+// A schedule that a full disk has refused never fires, and the one that it would have replaced
+// continues. [J-70] [J-100]
 func TestFullDiskSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &api.StreamConfig{
@@ -85,7 +85,7 @@ func TestFullDiskSavedIDs(t *testing.T) {
 		b.stream.recoverDedupe(b.stream.clock.Read())
 		b.send("s.1", id, "again")
 		if last := b.heard[len(b.heard)-1]; !strings.Contains(last, `\"seq\":3}`) {
-			t.Errorf("the answer is %s", last)
+			t.Errorf("the response is %s", last)
 		}
 	})
 }

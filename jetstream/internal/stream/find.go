@@ -14,8 +14,8 @@ func FindMessage(messages store.Stream, q *api.MsgGetRequest, rec *store.Record)
 	case q.LastFor != "":
 		return messages.LastFor(q.LastFor, 0, rec)
 	case q.NextFor != "" || q.StartTime != nil:
-		f := filterOf(q)
-		seq, err := messages.Next(f, startSeq(messages, q), rec)
+		f := requestFilter(q)
+		seq, err := messages.Next(f, requestStartSeq(messages, q), rec)
 		for errors.Is(err, store.ErrLost) {
 			seq, err = messages.Next(f, seq+1, rec)
 		}
@@ -24,16 +24,16 @@ func FindMessage(messages store.Stream, q *api.MsgGetRequest, rec *store.Record)
 	return messages.Load(q.Seq, rec)
 }
 
-// filterOf returns the subject filter of a request, nil for none.
-func filterOf(q *api.MsgGetRequest) *store.Filter {
+// requestFilter returns the subject filter of a request, nil for none.
+func requestFilter(q *api.MsgGetRequest) *store.Filter {
 	if q.NextFor == "" {
 		return nil
 	}
 	return store.NewFilter(q.NextFor)
 }
 
-// startSeq returns the sequence at which a request starts.
-func startSeq(messages store.Stream, q *api.MsgGetRequest) uint64 {
+// requestStartSeq returns the sequence at which a request starts.
+func requestStartSeq(messages store.Stream, q *api.MsgGetRequest) uint64 {
 	if q.StartTime != nil {
 		return messages.SeqByTime(store.Nanos(*q.StartTime))
 	}

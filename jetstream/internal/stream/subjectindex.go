@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 )
 
-// SubjectIndex finds the streams of a system by subject. It implements core.Streams. Any goroutine may use
-// it.
+// SubjectIndex finds a stream by subject on the server where a message enters the system, whether or
+// not that server has a replica. It implements core.Streams. Any goroutine may use it.
 type SubjectIndex struct {
 	// NewThrottle returns the throttle of a stream. It is immutable.
 	NewThrottle func(account, stream string) *Throttle
@@ -28,7 +28,7 @@ type accountIndex struct {
 // indexEntry is a stream in the index.
 type indexEntry struct {
 	name     string
-	subjects []string // guarded by Index.mu
+	subjects []string // guarded by SubjectIndex.mu
 	throttle *Throttle
 	// lacksLeader is immutable.
 	lacksLeader func() bool
@@ -37,8 +37,8 @@ type indexEntry struct {
 // Remove forgets a stream.
 func (x *SubjectIndex) Remove(account, stream string) { x.Set(account, stream, nil, nil) }
 
-// Set records the subjects of a stream. lacksLeader reports whether it is known to have no leader; that of
-// the first call stays.
+// Set records the subjects of a stream. lacksLeader reports whether it is known to have no leader; only
+// the function from the first call is kept.
 func (x *SubjectIndex) Set(account, stream string, subjects []string, lacksLeader func() bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -92,7 +92,7 @@ func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
 	if e := x.find(acc.Name(), subject); e != nil {
 		return e.name
 	}
-	// Nobody may subscribe because the consumer is unknown, so that says nothing about the leader.
+	// A consumer's subject also lacks subscribers if the consumer does not exist, so check the leader.
 	if e := x.findByName(acc.Name(), consumerStream(subject)); e != nil && e.lacksLeader() {
 		return e.name
 	}
@@ -111,7 +111,7 @@ func (x *SubjectIndex) findByName(account string, stream []byte) *indexEntry {
 	return nil
 }
 
-// fullAckDots is how many dots follow the prefix of an acknowledgement's subject if that begins with a
+// fullAckDots is how many dots follow the prefix of an acknowledgement's subject if it includes a
 // domain and an account.
 const fullAckDots = 8
 

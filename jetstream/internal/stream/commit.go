@@ -1,0 +1,84 @@
+package stream
+
+import (
+	"errors"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// lazyCommit is how long deliveries and unconfirmed acknowledgements may wait
+// for a commit of their own: losing them means redelivery. [J-71]
+const lazyCommit = 100 * time.Millisecond
+
+// change returns the store for modification. The change is committed with the next turn that
+// requires a commit, or after lazyCommit. If it fails on disk, that commit fails too.
+func (s *Stream) change() store.Stream {
+	s.changed = true
+	if !s.mustCommit {
+		s.clock.SetBefore(&s.lazy, s.clock.Now()+int64(lazyCommit))
+	}
+	return s.Messages
+}
+
+// remove removes a message, skipTo sets the next sequence, and forgetState removes the stored state
+// of a consumer, source or schedule. Disk errors surface in the next commit.
+func (s *Stream) remove(seq uint64)       { _, _ = s.change().Remove(seq, false) }
+func (s *Stream) skipTo(next uint64)      { _ = s.change().Skip(next) }
+func (s *Stream) forgetState(name string) { _ = s.change().RemoveConsumer(name) }
+
+// commit makes the turn's changes durable and reports whether the turn is over. On failure the
+// queued effects get the error. [J-70]
+func (s *Stream) commit() (done bool) {
+	if s.broken != nil && s.isLeading() {
+		return false
+	}
+	err := s.commitChanges()
+	if errors.Is(err, errNotProposed) {
+		return false
+	}
+	if err != nil && s.isReplicated() {
+		s.broken = err
+		s.stepDown(err)
+		return false // becoming a follower will roll the turn back
+	}
+	s.mustCommit = false
+	s.clock.Stop(&s.lazy)
+	if err != nil {
+		s.commitFailed(err)
+	}
+	s.replanned = false
+	if s.Config().PersistMode == api.AsyncPersist {
+		s.clock.SetBefore(&s.flush, s.clock.Now()+int64(flushDelay))
+	}
+	s.countUsage()
+	return true
+}
+
+// commitChanges passes the turn's changes to the log.
+func (s *Stream) commitChanges() error {
+	index, committed, err := s.log.Commit(s.index, s.changed, s.notes)
+	if errors.Is(err, errNotProposed) {
+		return err
+	}
+	if index != s.index {
+		s.hasRead, s.readIndex = false, 0
+	}
+	s.index, s.changed = index, false
+	if committed {
+		s.committed = s.index
+	}
+	return err
+}
+
+// flushDelay is how long an async stream keeps in memory what it has
+// acknowledged. [J-62]
+const flushDelay = 5 * time.Millisecond
+
+// flushNow writes what an async stream has committed to the operating system.
+func (s *Stream) flushNow() {
+	if f := s.FileStore(); f != nil && s.failed.Load() == nil {
+		s.noteMaintenance(f.Flush())
+	}
+}

@@ -1,0 +1,30 @@
+package stream
+
+// Hot path.
+
+import (
+	"github.com/midge-nats/midge/core"
+)
+
+// throttle slows down a publisher on this server, whose message of size bytes has just been queued,
+// if the stream is behind. [J-30]
+func (s *Stream) throttle(p *core.Publisher, size int) {
+	in := s.inbox
+	if b, _ := in.backlog(); b.IsShort() {
+		return
+	}
+	in.throttleOnce.Do(func() { in.throttle = NewThrottle(s.Env.Broker, in.maxBytes, s.InboxBacklog) })
+	if in.throttle.Add(size) {
+		p.Throttle(in.throttle)
+	}
+}
+
+// InboxBacklog returns how far the stream is behind its publishers, or ErrNoBacklog if it has
+// stopped. Any goroutine may call it.
+func (s *Stream) InboxBacklog() (Backlog, error) {
+	b, open := s.inbox.backlog()
+	if !open {
+		return b, ErrNoBacklog
+	}
+	return b, nil
+}
