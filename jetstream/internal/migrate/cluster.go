@@ -13,39 +13,39 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A server that belonged to a cluster has copies of streams that others have too, and perhaps of
-// streams that were deleted while it was away. Which copy counts is decided when the servers are
-// together again (jetstream/internal/migrate). This file records what that needs: the position of each copy,
-// and which streams the cluster had.
+// A server that belonged to a cluster has replicas of streams that others have too, and perhaps of streams
+// that were deleted while it was offline. Which replica counts is decided when the servers are together again
+// (see Regrouper). This file records what that needs: the position of each replica, and which streams the
+// cluster had.
 
-// NATSMeta is the list of streams of a cluster of nats-servers, as one of them had it.
-type NATSMeta struct {
-	// Term and Index tell which of two lists is newer.
+// natsMeta is the state of a nats-server cluster's meta group, as one of its servers had it.
+type natsMeta struct {
+	// Term and Index are the position of its log, which orders the states of different servers.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
-	// Servers is how many kept the list.
+	// Servers is the size of the meta group.
 	Servers int `json:"servers"`
 	// IDs are midge's ids of the streams and of their consumers.
 	IDs []string `json:"ids"`
 }
 
-// natsMetaName is the file with the list, beside the records of imported streams.
+// natsMetaName is the file with the natsMeta, beside the records of imported streams.
 const natsMetaName = "list"
 
-// ReadNATSMeta returns the list that was taken over into a server's folder, nil if there was none.
-func ReadNATSMeta(disk vfs.FS, dir string) (*NATSMeta, error) {
+// readNATSMeta returns the natsMeta that was migrated into a server's directory, nil if there is none.
+func readNATSMeta(disk vfs.FS, dir string) (*natsMeta, error) {
 	m, err := metafile.Read(disk, path.Join(dir, importedDir), natsMetaName)
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil, nil
 	}
-	l := new(NATSMeta)
+	l := new(natsMeta)
 	if err == nil {
 		err = json.Unmarshal(m.Data, l)
 	}
 	return l, err
 }
 
-// openCluster finds out whether the server belonged to a cluster, and keeps the list of its streams.
+// openCluster finds out whether the server belonged to a cluster, and if so saves its natsMeta.
 func (imp *importer) openCluster(root fs.FS) error {
 	var err error
 	if imp.cluster, err = natsstore.OpenCluster(root, imp.keys); err != nil {
@@ -55,8 +55,8 @@ func (imp *importer) openCluster(root fs.FS) error {
 		return nil
 	}
 	c := imp.cluster
-	l := &NATSMeta{Term: c.Term, Index: c.Index, Servers: c.Servers}
-	if old, err := ReadNATSMeta(imp.FS, imp.Dir); err == nil && old != nil && old.Term == l.Term && old.Index == l.Index {
+	l := &natsMeta{Term: c.Term, Index: c.Index, Servers: c.Servers}
+	if old, err := readNATSMeta(imp.FS, imp.Dir); err == nil && old != nil && old.Term == l.Term && old.Index == l.Index {
 		return nil
 	}
 	for ref, a := range c.Streams {
@@ -73,9 +73,9 @@ func (imp *importer) openCluster(root fs.FS) error {
 	return err
 }
 
-// settleWaiting handles a copy that was taken over earlier and waits for those of other servers. It
-// reports whether the stream must be taken over again: because the copy is unused and the original
-// has changed, or because this copy is to count alone and is missing.
+// settleWaiting handles a replica that was migrated earlier and waits for those of other servers. It reports
+// whether the stream must be migrated again: because the replica is unused and the original has changed, or
+// because it is to be served alone and is missing.
 func (imp *importer) settleWaiting(ref natsstore.Ref, changed bool) (renew bool, err error) {
 	alone := slices.Contains(imp.Alone, ref.Name)
 	dir, there, err := imp.findPlace(ref)

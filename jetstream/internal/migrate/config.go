@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// nats-server stores the configuration of a stream or consumer as in the API, with a few more
-// fields. A field that midge does not know may change what the stream does, so such a stream is not
-// taken over unless the operator supplies a configuration.
+// nats-server stores the configuration of a stream or consumer as in the API, with a few more fields. A field
+// that midge does not know may change what the stream does, so such a stream is not migrated unless the
+// operator supplies a configuration.
 
 // decodeStored reads a stored configuration. Unknown fields must be empty.
 func decodeStored(text []byte, into any) error {
@@ -49,12 +49,12 @@ func decodeStored(text []byte, into any) error {
 type storedStream struct {
 	api.StreamConfig
 	Created time.Time
-	// Template is the template that made the stream, of which nothing is left.
+	// Template is the stream template that created the stream. It is discarded.
 	Template string `json:"template_owner"`
 }
 
-// readStream converts a stored configuration to one of midge's with one copy, and returns how many
-// copies the stream had.
+// readStream converts a stored configuration to an unreplicated one of midge's, and returns how many replicas
+// the stream had.
 func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, err error) {
 	var s storedStream
 	if err := decodeStored(text, &s); err != nil {
@@ -83,8 +83,7 @@ func readStream(text []byte, name string) (c *api.StreamConfig, replicas int, er
 	return c, replicas, nil
 }
 
-// storedConsumer is meta.inf of a consumer. Its name is that of the folder, since the file may have
-// none.
+// storedConsumer is meta.inf of a consumer. Its name is that of the directory, since the file may have none.
 type storedConsumer struct {
 	api.ConsumerConfig
 	Created time.Time
@@ -101,7 +100,7 @@ func readConsumer(text []byte, name string) (*api.ConsumerConfig, error) {
 	c.AckPolicy = cmp.Or(c.AckPolicy, api.AckNone)
 	c.ReplayPolicy = cmp.Or(c.ReplayPolicy, api.ReplayInstant)
 	if c.Replicas > 1 {
-		c.Replicas = 0 // as the stream
+		c.Replicas = 0 // inherit from the stream
 	}
 	if _, err := c.Sampling(); err != nil {
 		return nil, err

@@ -28,10 +28,10 @@ func (si *streamImport) copyConsumers() error {
 	return si.store.Commit(0)
 }
 
-// copyCursors sets where the copying of the stream's sources goes on.
+// copyCursors sets the positions from which the stream's sources resume.
 func (si *streamImport) copyCursors() error {
 	for _, cfg := range si.config.Sources {
-		if err := si.resetConsumer(source.CursorName(cfg), si.mark.Sources.state(cfg)); err != nil {
+		if err := si.resetConsumer(source.CursorName(cfg), si.checkpoint.Sources.state(cfg)); err != nil {
 			return err
 		}
 	}
@@ -56,7 +56,7 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 			"delete this one (nats consumer rm %s %s), or messages are kept for it", from.Name, si.from.Name, from.Name))
 	}
 	meta := si.metaOf(from, cfg)
-	state := positionOf(si.store, from.State, &meta, si.mark.Began)
+	state := positionOf(si.store, from.State, &meta, si.checkpoint.Began)
 	if err := si.resetConsumer(from.Name, state); err != nil {
 		return err
 	}
@@ -64,18 +64,18 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 	if err != nil {
 		return err
 	}
-	folder := path.Join(si.dir, layout.ConsumersDir)
+	subdir := path.Join(si.dir, layout.ConsumersDir)
 	if layout.Passing(cfg) {
-		folder = path.Join(si.dir, layout.PassingDir)
+		subdir = path.Join(si.dir, layout.PassingDir)
 	}
-	name, err := layout.ConsumerFile(si.imp.FS, folder, from.Name)
+	name, err := layout.ConsumerFile(si.imp.FS, subdir, from.Name)
 	if err != nil {
 		return err
 	}
-	return metafile.Write(si.imp.FS, folder, name, text)
+	return metafile.Write(si.imp.FS, subdir, name, text)
 }
 
-// metaOf returns what midge keeps of a consumer beside its position.
+// metaOf returns a consumer's metadata: everything that midge stores besides its position.
 func (si *streamImport) metaOf(from *natsstore.Consumer, cfg *api.ConsumerConfig) layout.ConsumerMeta {
 	meta := layout.ConsumerMeta{Name: from.Name, Created: from.Created, Config: cfg}
 	if from.Created.Year() < 2 { // ephemeral ones lose it at a restart
@@ -99,7 +99,7 @@ func positionOf(s store.Stream, state *store.ConsumerState, meta *layout.Consume
 		return *state
 	}
 	switch cfg.DeliverPolicy {
-	case api.DeliverNew: // when it was made, not now
+	case api.DeliverNew: // from when it was created, not from now
 		meta.Start = max(s.SeqByTime(meta.Created.UnixNano()), 1)
 	case api.DeliverLast:
 		meta.Start = max(st.LastSeq, 1)
@@ -164,7 +164,7 @@ func (si *streamImport) eachPosition(f func(name string, state store.ConsumerSta
 			continue // it was left out
 		}
 		meta := si.metaOf(from, cfg)
-		if err := f(from.Name, positionOf(si.store, from.State, &meta, si.mark.Began)); err != nil {
+		if err := f(from.Name, positionOf(si.store, from.State, &meta, si.checkpoint.Began)); err != nil {
 			return err
 		}
 	}

@@ -18,17 +18,17 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// copyMark is the saved progress of a stream that is being taken over, so that a restart continues
-// after the last finished block.
-type copyMark struct {
+// checkpoint is the saved progress of a stream's migration, so that a restart continues after the last
+// finished block.
+type checkpoint struct {
 	// Original is the fingerprint of the original that is copied.
 	Original string    `json:"original"`
 	Began    time.Time `json:"began"`
 	// Copied and Compared count blocks.
 	Copied   int `json:"copied"`
 	Compared int `json:"compared"`
-	// Same counts messages that were compared, Missing are those that a later
-	// block has to declare dead.
+	// Same counts the messages that compared equal. Missing are those that the copy lacks, which a later block
+	// must mark as deleted.
 	Same    uint64              `json:"same"`
 	Missing map[uint64]struct{} `json:"missing,omitempty"`
 	Last    uint64              `json:"last"`
@@ -36,32 +36,32 @@ type copyMark struct {
 	Damage  damage              `json:"damage,omitzero"`
 }
 
-// How often the mark is written, and how many missing messages it may name: with
-// more, a restart compares from further back.
+// How often the checkpoint is written, and how many missing messages it may list: with more it is not written,
+// and a restart compares from further back.
 const (
-	markInterval = 5 * time.Second
-	markMissing  = 100_000
+	checkpointInterval   = 5 * time.Second
+	maxCheckpointMissing = 100_000
 )
 
-// errStopped is the error when the server stops while it takes streams over.
+// errStopped is the error when the server stops while it migrates streams.
 var errStopped = errors.New("the server is stopping: the copy goes on at its next start")
 
-// streamImport makes midge's folder of one stream.
+// streamImport copies one nats-server stream into a directory of midge's.
 type streamImport struct {
 	imp    *importer
 	from   *natsstore.Stream
 	config *api.StreamConfig
-	// replicas is how many copies the stream had.
-	replicas int
-	dir      string // where the copy is made
-	store    *file.Store
-	mark     copyMark
-	marked   time.Time
-	resumed  bool           // an earlier attempt had begun the copy
-	recs     []store.Record // of the present block
-	gone     []uint64
-	result   store.State
-	former   *layout.Migrated // nil for a server that belonged to no cluster
+	// replicas is how many replicas the stream had.
+	replicas     int
+	dir          string // where the copy is made
+	store        *file.Store
+	checkpoint   checkpoint
+	checkpointed time.Time
+	resumed      bool           // an earlier attempt had begun the copy
+	recs         []store.Record // of the current block
+	deleted      []uint64
+	result       store.State
+	migrated     *layout.Migrated // nil for a server that belonged to no cluster
 }
 
 // openStore opens the copy's store. Limits apply only when the stream is served: until then it has
@@ -108,14 +108,14 @@ func (si *streamImport) copyAndCompare() error {
 // copyContents copies the messages and the consumers' positions.
 func (si *streamImport) copyContents() error {
 	have := si.store.State().LastSeq
-	if si.mark.Copied == 0 {
-		si.mark.Sources.addSaved(si.from)
+	if si.checkpoint.Copied == 0 {
+		si.checkpoint.Sources.addSaved(si.from)
 	}
 	note := func(m *store.Record) {
-		si.mark.Sources.noteMessage(m)
-		si.mark.Damage.noteSound(m.Seq)
+		si.checkpoint.Sources.noteMessage(m)
+		si.checkpoint.Damage.noteIntact(m.Seq)
 	}
-	err := si.from.Visit(si.mark.Copied, &natsstore.Visitor{
+	err := si.from.Visit(si.checkpoint.Copied, &natsstore.Visitor{
 		Message: func(m *store.Record) error {
 			note(m)
 			if m.Seq > have {
@@ -124,33 +124,33 @@ func (si *streamImport) copyContents() error {
 			return nil
 		},
 		Dead:    note,
-		Damaged: si.mark.Damage.noteLost,
-		Deleted: func(seq uint64) error { si.gone = append(si.gone, seq); return nil },
+		Damaged: si.checkpoint.Damage.noteLost,
+		Deleted: func(seq uint64) error { si.deleted = append(si.deleted, seq); return nil },
 		Block: func(done int, last uint64, _ int64) error {
-			si.mark.Last = max(si.mark.Last, last)
+			si.checkpoint.Last = max(si.checkpoint.Last, last)
 			if err := si.storeBlock(); err != nil {
 				return err
 			}
-			si.mark.Copied = done
+			si.checkpoint.Copied = done
 			return si.noteProgress()
 		},
 	})
 	if err != nil {
 		return err
 	}
-	if si.imp.cluster == nil { // else the log of its copies may have those messages
-		si.mark.Last = max(si.mark.Last, si.mark.Damage.Last)
+	if si.imp.cluster == nil { // otherwise the stream's Raft log may have those messages
+		si.checkpoint.Last = max(si.checkpoint.Last, si.checkpoint.Damage.Last)
 	}
-	if err := si.skipThrough(si.mark.Last); err != nil {
+	if err := si.skipThrough(si.checkpoint.Last); err != nil {
 		return err
 	}
 	if err := si.copyConsumers(); err != nil {
 		return err
 	}
-	return si.writeMark()
+	return si.writeCheckpoint()
 }
 
-// skipThrough uses up the sequences up to last that the copy has not given out yet.
+// skipThrough skips the sequences up to last that the copy has not used yet.
 func (si *streamImport) skipThrough(last uint64) error {
 	if last <= si.store.State().LastSeq {
 		return nil
@@ -166,7 +166,7 @@ func (si *streamImport) withTTL(m store.Record) store.Record {
 	return m
 }
 
-// storeBlock stores the messages of a block, and then removes those that the block declares dead.
+// storeBlock stores the messages of a block, and then removes those that the block marks as deleted.
 func (si *streamImport) storeBlock() error {
 	if len(si.recs) > 0 {
 		_, err := si.store.Append(si.recs, false)
@@ -177,25 +177,25 @@ func (si *streamImport) storeBlock() error {
 			return err
 		}
 	}
-	for _, seq := range si.gone {
+	for _, seq := range si.deleted {
 		if _, err := si.store.Remove(seq, false); err != nil {
 			return err
 		}
 	}
 	clear(si.recs)
-	si.recs, si.gone = si.recs[:0], si.gone[:0]
+	si.recs, si.deleted = si.recs[:0], si.deleted[:0]
 	return si.store.Commit(0)
 }
 
-// noteProgress reports how far the copy is, ends it when the server stops, and writes the mark from
-// time to time.
+// noteProgress reports progress and periodically writes the checkpoint. It returns errStopped when the server
+// stops.
 func (si *streamImport) noteProgress() error {
-	si.imp.showProgress(si.from, 50*(si.mark.Copied+si.mark.Compared)/max(si.from.Blocks(), 1))
+	si.imp.showProgress(si.from, 50*(si.checkpoint.Copied+si.checkpoint.Compared)/max(si.from.Blocks(), 1))
 	stopped := si.imp.stopped()
-	if !stopped && time.Since(si.marked) < markInterval {
+	if !stopped && time.Since(si.checkpointed) < checkpointInterval {
 		return nil
 	}
-	if err := si.writeMark(); err != nil {
+	if err := si.writeCheckpoint(); err != nil {
 		return err
 	}
 	if stopped {
@@ -204,10 +204,10 @@ func (si *streamImport) noteProgress() error {
 	return nil
 }
 
-// writeMark syncs what is copied, and then writes the mark.
-func (si *streamImport) writeMark() error {
-	si.marked = time.Now()
-	if len(si.mark.Missing) > markMissing {
+// writeCheckpoint syncs what has been copied, and then writes the checkpoint.
+func (si *streamImport) writeCheckpoint() error {
+	si.checkpointed = time.Now()
+	if len(si.checkpoint.Missing) > maxCheckpointMissing {
 		return nil
 	}
 	if _, err := si.store.Maintain(0); err != nil {
@@ -216,7 +216,7 @@ func (si *streamImport) writeMark() error {
 	if err := si.store.Sync(); err != nil {
 		return err
 	}
-	text, err := json.Marshal(&si.mark)
+	text, err := json.Marshal(&si.checkpoint)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ var errDiffers = errors.New("the copy differs from the original")
 
 // compareWithOriginal reads original and copy once more, side by side.
 func (si *streamImport) compareWithOriginal() error {
-	m := &si.mark
+	m := &si.checkpoint
 	if m.Missing == nil {
 		m.Missing = make(map[uint64]struct{})
 	}

@@ -13,10 +13,10 @@ import (
 type reader struct {
 	filters []string // none for everything
 	state   *store.ConsumerState
-	once    bool // max_deliver is 1: what it gave up looks like what it finished
+	once    bool // max_deliver is 1: a message that ran out of deliveries looks like an acknowledged one
 }
 
-// wants reports whether the message is one for this consumer.
+// wants reports whether the message matches the consumer's filters.
 func (r *reader) wants(m *store.Record) bool {
 	return len(r.filters) == 0 || slices.ContainsFunc(r.filters, func(f string) bool { return subject.Matches(m.Subject, f) })
 }
@@ -40,7 +40,7 @@ func (si *streamImport) findReaders() (list []reader, last uint64, err error) {
 		}
 		cfg, err := readConsumer(from.Config, from.Name)
 		if err != nil {
-			return nil, 0, nil //nolint:nilerr // it was left out, which is said
+			return nil, 0, nil //nolint:nilerr // it was left out, with a note
 		}
 		position, err := si.store.Consumer(from.Name)
 		if err != nil {
@@ -63,7 +63,7 @@ func (si *streamImport) eachFinished(do func(seq uint64) error) error {
 	needs := func(r reader) bool { return r.wants(&rec) && !r.finished(&rec) }
 	for seq := uint64(1); seq <= last; seq++ {
 		if seq, err = si.store.Next(nil, seq, &rec); err != nil || seq > last {
-			return nil //nolint:nilerr // there is none: the comparison has read them all
+			return nil //nolint:nilerr // no more messages: the comparison has read them all
 		}
 		if slices.ContainsFunc(readers, wants) && !slices.ContainsFunc(readers, needs) {
 			if err := do(seq); err != nil {

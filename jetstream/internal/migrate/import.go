@@ -21,27 +21,27 @@ import (
 // The files of nats-server are beside midge's own streams:
 //
 //	<dir>/jetstream/<account>/streams/<stream>/     the original, which is only read
-//	<dir>/jetstream/<account>/.importing-<stream>/  the copy, until it is whole and compared
+//	<dir>/jetstream/<account>/.importing-<stream>/  the copy, until it is complete and compared
 //	<dir>/jetstream/<account>/<stream>/             the copy, as any stream
-//	<dir>/imported/*.meta                           one for each stream that was taken over
+//	<dir>/imported/*.meta                           one for each stream that was migrated
 //
-// One rename makes the copy a stream. Its folder contains the copy's mark, so that after a crash
-// right after the rename the stream is not mistaken for midge's own. The record in imported
-// outlives the stream: a stream that was deleted here does not come back.
+// One rename makes the copy a stream. Its directory contains the checkpoint, so that after a crash right after
+// the rename the stream is not mistaken for midge's own. The record in imported outlives the stream: a stream
+// that was deleted here does not come back.
 const (
 	importingName = "importing"
 	importedDir   = "imported"
 )
 
-// Options say where streams are taken over, and which.
+// Options select the streams to migrate, and their destination.
 type Options struct {
 	// FS is where the server's streams are; nil is the disk.
 	FS vfs.FS
-	// Dir is the folder of the server's streams.
+	// Dir is the directory of the server's streams.
 	Dir string
 	// Originals is where the nats-server has kept its accounts; nil means Dir on the disk.
 	Originals fs.FS
-	// Free returns the room on the disk of a folder in bytes; nil if it is not known.
+	// Free returns the free bytes on a directory's disk; nil if that is not known.
 	Free func(dir string) int64
 	// Cipher, Key and PreviousKey are those of midge's streams. The originals are read
 	// with the same keys.
@@ -53,38 +53,37 @@ type Options struct {
 	// Configs are the configurations of streams whose own cannot be read or used,
 	// as JSON, by the streams' names.
 	Configs map[string][]byte
-	// Again names streams to take over once more although that was done before. They
-	// must have been deleted from midge.
+	// Again names already migrated streams to migrate once more. They must have been deleted from midge.
 	Again []string
-	// Alone names streams of a cluster whose copy here counts without the other copies, even if they
-	// were taken over before.
+	// Alone names streams of a cluster whose local replica is served without waiting for the other replicas,
+	// even if they were migrated before.
 	Alone []string
-	// Stop ends the work between two blocks. The next call goes on from there.
+	// Stop ends the migration between two blocks. The next call resumes from there.
 	Stop <-chan struct{}
-	// Progress is called with how far the work is, as text.
+	// Progress is called with a text that describes the progress.
 	Progress func(text string)
 
 	standBy <-chan struct{} // closed when another server leads; acts like Stop
 }
 
-// Result is what became of a stream of nats-server's.
+// Result is the outcome of migrating one stream.
 type Result struct {
 	Account, Stream string
 	Messages, Bytes uint64
 	Consumers       int
 	// Done is set if midge has the stream now, or would have it after a dry run.
 	Done bool
-	// Before is set if it was taken over earlier.
+	// Before is set if it was migrated earlier.
 	Before bool
-	// Err is why it was not taken over.
+	// Err is why it was not migrated.
 	Err error
-	// Notes are about what is different or damaged.
+	// Notes describe what is different or damaged.
 	Notes []string
 
 	original string // the fingerprint that it had
 }
 
-// importer takes over what nats-server has stored in this server's folder.
+// importer migrates what nats-server has stored in this server's directory.
 type importer struct {
 	Options
 	keys    natsstore.Keys
@@ -96,8 +95,8 @@ type importer struct {
 	planned       int64 // bytes of the disk that a dry run would have used
 }
 
-// Import takes over the streams that a nats-server has stored in a server's folder,
-// which no server uses meanwhile. The originals are only read, and stay.
+// Import migrates the streams that a nats-server has stored in a server's directory, which no server may use
+// meanwhile. The originals are only read, and are kept.
 func Import(o Options) (list []Result, err error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -155,8 +154,8 @@ func Import(o Options) (list []Result, err error) {
 	return list, errors.Join(listErr, clusterErr)
 }
 
-// originals returns where nats-server keeps its accounts: it adds "jetstream" to a store_dir that does
-// not end in it. root is nil if there is no such place; dir is "" if root is not a folder on the disk.
+// originals returns where nats-server keeps its accounts: it adds "jetstream" to a store_dir that does not end
+// in it. root is nil if there is no such place; dir is "" if root is not a directory on the disk.
 func (o *Options) originals() (root fs.FS, dir string) {
 	if o.Originals != nil {
 		return o.Originals, ""
@@ -176,7 +175,7 @@ func (o *Options) originals() (root fs.FS, dir string) {
 // keys returns the keys that nats-server may have used.
 func (o *Options) keys() natsstore.Keys { return natsstore.Keys{string(o.Key), string(o.PreviousKey)} }
 
-// diskDir is a folder on the disk whose errors have the whole path.
+// diskDir is a directory on the disk whose errors have the whole path.
 type diskDir struct{ dir string }
 
 func (d diskDir) Open(name string) (fs.File, error) {
@@ -208,7 +207,7 @@ func (imp *importer) stopped() bool {
 	}
 }
 
-// showProgress reports how far a stream is, each percent once.
+// showProgress reports a stream's progress, once for each percent.
 func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 	if percent == imp.percent || imp.Progress == nil {
 		return
@@ -217,7 +216,7 @@ func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 	imp.Progress(fmt.Sprintf("taking over '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.number, imp.total, percent))
 }
 
-// importStream takes one stream over, or returns why not.
+// importStream migrates one stream.
 func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) error {
 	now, err := natsstore.Fingerprint(root, ref)
 	if err != nil {
@@ -251,14 +250,14 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if err := si.prepareDir(now); err != nil {
 		return withAdvice(err)
 	}
-	if err := imp.checkSpace(s, si.mark.Copied); err != nil {
+	if err := imp.checkSpace(s, si.checkpoint.Copied); err != nil {
 		return si.giveUp(err)
 	}
 	if imp.DryRun {
 		return si.countMessages(r)
 	}
 	err = si.copyAndCompare()
-	if errors.Is(err, errDiffers) && si.resumed { // by what a power cut did to the earlier attempt
+	if errors.Is(err, errDiffers) && si.resumed { // a power cut may have damaged the earlier attempt
 		if err = layout.Clear(imp.FS, si.dir, importingName); err == nil {
 			si = &streamImport{imp: imp, from: s, config: cfg, replicas: replicas, dir: si.dir}
 			err = si.prepareDir(now)
@@ -294,8 +293,8 @@ func withAdvice(err error) error {
 	return err
 }
 
-// chooseConfig returns the configuration that the stream gets, that of the operator or its own, and how many copies
-// it had.
+// chooseConfig returns the stream's configuration, the operator's or else its own, and how many replicas it
+// had.
 func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, replicas int, err error) {
 	text, err := s.Config, s.ConfigErr
 	if named, ok := imp.Configs[s.Name]; ok {
@@ -310,7 +309,7 @@ func (imp *importer) chooseConfig(s *natsstore.Stream) (cfg *api.StreamConfig, r
 	return cfg, replicas, nil
 }
 
-// checkSpace returns an error if the disk has no room for what is not copied yet.
+// checkSpace returns an error if the disk has no space for what is not copied yet.
 func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
 	if imp.Free == nil {
 		return nil
@@ -327,17 +326,17 @@ func (imp *importer) checkSpace(s *natsstore.Stream, copied int) error {
 	return nil
 }
 
-// prepareDir finds out where an earlier attempt has ended, and makes the folder.
+// prepareDir resumes from the checkpoint of an earlier attempt, or else creates an empty directory.
 func (si *streamImport) prepareDir(original string) error {
-	si.mark = copyMark{Original: original, Began: time.Now().UTC()}
+	si.checkpoint = checkpoint{Original: original, Began: time.Now().UTC()}
 	if si.imp.DryRun {
 		return nil
 	}
 	m, err := metafile.Read(si.imp.FS, si.dir, importingName)
 	if err == nil {
-		var mark copyMark
+		var mark checkpoint
 		if json.Unmarshal(m.Data, &mark) == nil && mark.Original == original {
-			si.mark, si.resumed = mark, true
+			si.checkpoint, si.resumed = mark, true
 			return nil
 		}
 	}
@@ -376,15 +375,15 @@ func (si *streamImport) installCopy(original string) error {
 		created = cl.Streams[ref].Created
 	}
 	if created.IsZero() { // it was lost with the configuration
-		created = si.mark.Began
+		created = si.checkpoint.Began
 	}
 	target, taken, err := si.imp.findPlace(ref)
 	if err == nil && taken {
 		err = errOwn
 	}
-	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.former}
-	if folder := path.Base(target); folder != ref.Name {
-		meta.Folder = folder
+	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.migrated}
+	if subdir := path.Base(target); subdir != ref.Name {
+		meta.Folder = subdir
 	}
 	var text []byte
 	if err == nil {

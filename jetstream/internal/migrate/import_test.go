@@ -24,8 +24,7 @@ import (
 
 const ordersConfig = `{"name":"ORDERS","subjects":["orders"],"retention":"limits","discard":"old","storage":"file","num_replicas":3,"Created":"2024-01-02T03:04:05Z"}`
 
-// original returns a stream of 600 messages in 20 blocks. Each block declares a message
-// of the one before dead.
+// original returns a stream of 600 messages in 20 blocks. Each block deletes a message of the previous one.
 func original() fstest.MapFS {
 	var blocks [][]byte
 	for n := range uint64(20) {
@@ -47,7 +46,7 @@ func original() fstest.MapFS {
 
 const ordersDir = "/data/jetstream/A/ORDERS"
 
-// importFrom takes over what is in root.
+// importFrom migrates what is in root.
 func importFrom(t *testing.T, disk vfs.FS, root fs.FS, o Options) Result {
 	t.Helper()
 	if err := disk.MkdirAll("/data"); err != nil {
@@ -64,7 +63,7 @@ func importFrom(t *testing.T, disk vfs.FS, root fs.FS, o Options) Result {
 	return list[0]
 }
 
-// A stream costs the disk the same however many others there are: servers have thousands.
+// The disk operations for a stream do not grow with the number of streams: servers have thousands.
 func TestImportOfManyStreams(t *testing.T) {
 	calls := func(streams int) int {
 		root, disk := fstest.MapFS{}, &vfs.Faults{FS: vfs.NewMem()}
@@ -93,8 +92,8 @@ func TestImportOfManyStreams(t *testing.T) {
 	}
 }
 
-// A nats-server that was not noticed, and writes to a stream that is copied already while
-// another one still is, shows in the outcome.
+// An undetected nats-server writes to a stream that is already copied, while another one is still being
+// copied. The result has a note about it.
 func TestImportNoticesLaterWrites(t *testing.T) {
 	root, disk := original(), vfs.NewMem()
 	samples.AddStream(root, "A", "REST", `{"name":"REST","subjects":["rest"],"storage":"file"}`, samples.AppendRecord(nil, "REST-1", 1, 1, "rest", "", "hat"))
@@ -117,7 +116,7 @@ func TestImportNoticesLaterWrites(t *testing.T) {
 	}
 }
 
-// checkCopy reports whether the stream is there, and whole.
+// checkCopy reports whether the stream exists, and fails the test if it is incomplete.
 func checkCopy(t *testing.T, disk vfs.FS) (there bool) {
 	t.Helper()
 	if _, err := metafile.Read(disk, ordersDir, layout.StreamFile); err != nil {
@@ -138,8 +137,7 @@ func checkCopy(t *testing.T, disk vfs.FS) (there bool) {
 	return true
 }
 
-// Wherever the power goes off, there is no half stream, and the next start ends the
-// work.
+// A power cut at any point leaves no partial stream, and the next start finishes the migration.
 func TestImportSurvivesCrashes(t *testing.T) {
 	root := original()
 	counted := &vfs.Faults{FS: vfs.NewMem()}
@@ -162,7 +160,7 @@ func TestImportSurvivesCrashes(t *testing.T) {
 	}
 }
 
-// powerCut has every call fail from a number on.
+// powerCut makes every disk operation fail, starting with the given one.
 func powerCut(from int) func(int, vfs.Op, string) error {
 	return func(n int, _ vfs.Op, _ string) error {
 		if n >= from {
@@ -189,9 +187,9 @@ func (c *countingFS) Open(name string) (fs.File, error) {
 	return c.FS.Open(name)
 }
 
-// A server that is stopped in the middle goes on where it was: probes end a start that
-// takes long, again and again.
-func TestImportGoesOnAfterAStop(t *testing.T) {
+// A migration that is stopped midway resumes where it was: health probes may kill a slow start again and
+// again.
+func TestImportResumesAfterAStop(t *testing.T) {
 	disk := vfs.NewMem()
 	attempts := 0
 	for ; attempts < 50; attempts++ {
@@ -222,7 +220,7 @@ func TestImportGoesOnAfterAStop(t *testing.T) {
 	}
 }
 
-// What was taken over once does not come again, also not after it was deleted here.
+// A stream is migrated only once, even if it is deleted here afterwards.
 func TestImportHappensOnce(t *testing.T) {
 	disk, root := vfs.NewMem(), original()
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil || r.Before || r.Messages != 581 || len(r.Notes) != 1 {
@@ -244,26 +242,26 @@ func TestImportHappensOnce(t *testing.T) {
 	}
 }
 
-// Where the copy is to be made there can be files of somebody else: they stay. Empty folders
-// that a crash has left are in nobody's way.
+// Files that are not midge's in the destination of the copy are kept. Empty directories that a crash has left
+// do not block the migration.
 func TestImportRemovesOnlyItsOwn(t *testing.T) {
 	const half, target = ".importing-ORDERS", "ORDERS"
 	for _, c := range []struct {
-		files   map[string]string // before the import, in the account's folder
-		folders []string
-		begun   bool // an import of another state of the original was
-		taken   bool
+		files map[string]string // before the import, in the account's directory
+		dirs  []string
+		begun bool // an import of an earlier state of the original was begun
+		taken bool
 	}{
 		{files: map[string]string{half: "a list"}},
 		{files: map[string]string{half + "/notes.txt": "a list"}},
 		{files: map[string]string{half + "/notes.txt": "a list", half + "/msgs/photo.jpg": "a photo"}, begun: true},
-		{folders: []string{target + "/msgs", target + "/consumers"}, taken: true},
-		{folders: []string{half + "/msgs"}, taken: true},
+		{dirs: []string{target + "/msgs", target + "/consumers"}, taken: true},
+		{dirs: []string{half + "/msgs"}, taken: true},
 	} {
 		dir, disk := t.TempDir(), vfs.OS{}
 		account := path.Join(dir, "jetstream", "A")
-		for _, folder := range c.folders {
-			must(t, disk.MkdirAll(path.Join(account, folder)))
+		for _, subdir := range c.dirs {
+			must(t, disk.MkdirAll(path.Join(account, subdir)))
 		}
 		for name, text := range c.files {
 			must(t, disk.MkdirAll(path.Dir(path.Join(account, name))))
@@ -274,7 +272,7 @@ func TestImportRemovesOnlyItsOwn(t *testing.T) {
 		}
 		list, err := Import(Options{FS: disk, Dir: dir, Originals: original()})
 		if err != nil || len(list) != 1 || list[0].Done != c.taken {
-			t.Errorf("%v, %q: %+v, %v", c.files, c.folders, list, err)
+			t.Errorf("%v, %q: %+v, %v", c.files, c.dirs, list, err)
 		}
 		for name, text := range c.files {
 			if now, err := os.ReadFile(path.Join(account, name)); err != nil || string(now) != text {
@@ -284,9 +282,8 @@ func TestImportRemovesOnlyItsOwn(t *testing.T) {
 	}
 }
 
-// A consumer whose position is lost begins anew, as the old server has it begin: one left
-// out would lose what an interest stream keeps for it. A server that ends while it writes
-// the file leaves an empty one.
+// A consumer whose position is lost starts over, as on nats-server: leaving it out would lose what an interest
+// stream keeps for it. A server that dies while it writes the state file leaves an empty one.
 func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 	root := original()
 	for name, c := range map[string]struct{ config, state string }{
@@ -312,14 +309,14 @@ func TestImportKeepsConsumersWithoutPosition(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := c.State().Delivered.Stream; got != want {
-			t.Errorf("consumer %s goes on behind %d, want %d", name, got, want)
+			t.Errorf("consumer %s continues after %d, want %d", name, got, want)
 		}
 	}
 }
 
-// Of two streams the disk has room for one. Looking first says the same as doing it, and
-// nothing is left of the other one.
-func TestImportNeedsRoomForAllStreams(t *testing.T) {
+// The disk has space for one of two streams. A dry run has the same result as the migration, and nothing is
+// left of the other stream.
+func TestImportNeedsSpaceForAllStreams(t *testing.T) {
 	root := original()
 	samples.AddStream(root, "A", "SECOND", `{"name":"SECOND","subjects":["second"],"storage":"file"}`,
 		samples.AppendRecord(nil, "SECOND-1", 1, 1, "second", "", strings.Repeat("x", 20_000)))
@@ -339,7 +336,7 @@ func TestImportNeedsRoomForAllStreams(t *testing.T) {
 			t.Fatal(list, err)
 		}
 		if list[0].Err != nil || list[1].Err == nil || !strings.Contains(list[1].Err.Error(), "no room for a copy: it needs 0.0 MiB") {
-			t.Errorf("dry run %v: %v and %v, want room for the first", dry, list[0].Err, list[1].Err)
+			t.Errorf("dry run %v: %v and %v, want space for the first", dry, list[0].Err, list[1].Err)
 		}
 		if names, err := disk.List("/data/jetstream/A"); err == nil && slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, layout.ImportingPrefix) }) {
 			t.Errorf("dry run %v: %q are left", dry, names)
@@ -347,7 +344,7 @@ func TestImportNeedsRoomForAllStreams(t *testing.T) {
 	}
 }
 
-// What midge is not sure of stays where it is, with a reason.
+// A stream that cannot be migrated safely stays where it is, and the result gives the reason.
 func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
 	own := vfs.NewMem()
 	if err := own.MkdirAll(ordersDir); err != nil {
@@ -373,11 +370,11 @@ func TestImportLeavesAloneWhatItIsNotSureOf(t *testing.T) {
 		root fs.FS
 		why  string
 	}{
-		"a stream of midge's own": {own, original(), "has a stream of that name already"},
-		"a full disk":             {full, original(), "no room"},
-		"a folder of others":      {locked, original(), "user has to be allowed to read and write there"},
-		"a setting of the future": {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"file","keeps_secrets":true}`), `does not know the setting "keeps_secrets"`},
-		"a damaged configuration": {vfs.NewMem(), config(`{"name":"ORD`), "--config FILE"},
+		"a stream of midge's own":  {own, original(), "has a stream of that name already"},
+		"a full disk":              {full, original(), "no room"},
+		"another user's directory": {locked, original(), "user has to be allowed to read and write there"},
+		"an unknown setting":       {vfs.NewMem(), config(`{"name":"ORDERS","subjects":["a"],"storage":"file","keeps_secrets":true}`), `does not know the setting "keeps_secrets"`},
+		"a damaged configuration":  {vfs.NewMem(), config(`{"name":"ORD`), "--config FILE"},
 	} {
 		r := importFrom(t, c.disk, c.root, Options{})
 		if r.Err == nil || !strings.Contains(r.Err.Error(), c.why) {

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// applyLogTail applies the changes that the log of the stream's group has behind its blocks: other
-// servers may have them, and they may have been acknowledged. It also records the copy's position.
+// applyLogTail applies the entries of the stream's Raft log that follow its blocks: other servers may have
+// them, and they may have been acknowledged. It also records the replica's position.
 func (si *streamImport) applyLogTail() error {
 	if si.imp.cluster == nil {
 		return nil
@@ -38,18 +38,18 @@ func (si *streamImport) applyLogTail() error {
 			return fmt.Errorf("the log of its copies: %w", err)
 		}
 	}
-	missing += si.mark.Damage.countMissing(si.store.State().LastSeq)
-	if err := si.skipThrough(si.mark.Damage.Last); err != nil { // if the log did not have them
+	missing += si.checkpoint.Damage.countMissing(si.store.State().LastSeq)
+	if err := si.skipThrough(si.checkpoint.Damage.Last); err != nil { // if the log did not have them
 		return err
 	}
-	if err := si.eachPosition(si.resetConsumer); err != nil { // a position may lie beyond what was the newest message
+	if err := si.eachPosition(si.resetConsumer); err != nil { // a position may be beyond what was the newest message
 		return err
 	}
 	if err := si.copyCursors(); err != nil {
 		return err
 	}
 	if !slices.Contains(si.imp.Alone, si.from.Name) {
-		si.former = &layout.Migrated{Replicas: si.replicas, Term: log.Term, Index: log.Index, Last: si.store.State().LastSeq, Missing: missing}
+		si.migrated = &layout.Migrated{Replicas: si.replicas, Term: log.Term, Index: log.Index, Last: si.store.State().LastSeq, Missing: missing}
 	}
 	return si.store.Commit(0)
 }
@@ -71,12 +71,12 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 
 // storeLogged stores a message of the log, unless its publisher was refused.
 func (si *streamImport) storeLogged(m *store.Record, checked bool) error {
-	if !si.isCopied(m) && (!si.meetsExpectations(m, checked) || si.isFull(m, checked)) {
+	if !si.isSourced(m) && (!si.meetsExpectations(m, checked) || si.isFull(m, checked)) {
 		return nil
 	}
 	rec := si.withTTL(*m)
 	rec.Seq = si.store.State().LastSeq + 1
-	si.mark.Sources.noteMessage(&rec)
+	si.checkpoint.Sources.noteMessage(&rec)
 	si.recs = append(si.recs, rec)
 	if err := si.storeBlock(); err != nil {
 		return err
@@ -84,16 +84,16 @@ func (si *streamImport) storeLogged(m *store.Record, checked bool) error {
 	return si.purgeReplaced(&rec)
 }
 
-// isCopied reports whether a message came from another stream, and not from a publisher.
-func (si *streamImport) isCopied(m *store.Record) bool {
+// isSourced reports whether a message was mirrored or sourced from another stream, rather than published.
+func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// finishLastMessage purges what the last message of the blocks replaces: the tombstones follow it there,
-// and may be cut off. A copied message may be older than the setting that allows rollups.
+// finishLastMessage purges what the last message of the blocks replaces: its tombstones are written after it,
+// and may have been cut off. A sourced message may be older than the setting that allows rollups.
 func (si *streamImport) finishLastMessage() error {
 	var m store.Record
-	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isCopied(&m) {
+	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
 		return nil //nolint:nilerr // it is gone: the comparison has read all that are there
 	}
 	return si.purgeReplaced(&m)
@@ -111,7 +111,7 @@ func (si *streamImport) purgeReplaced(m *store.Record) error {
 	case bytes.EqualFold(h.Rollup, []byte("all")):
 		filters = append(filters, ">")
 	}
-	if si.config.AllowMsgSchedules && string(h.ScheduleNext) == "purge" && !si.isCopied(m) {
+	if si.config.AllowMsgSchedules && string(h.ScheduleNext) == "purge" && !si.isSourced(m) {
 		filters = append(filters, string(h.Scheduler))
 	}
 	for _, filter := range filters {
@@ -125,8 +125,9 @@ func (si *streamImport) purgeReplaced(m *store.Record) error {
 	return nil
 }
 
-// meetsExpectations reports whether the Nats-Expected headers hold that were not checked before the
-// message was logged. Releases that do not know the header with another subject may then check none.
+// meetsExpectations reports whether m meets those Nats-Expected headers that were not checked before it was
+// logged. If the expectation names another subject it is not checked, since releases that do not know that
+// header may have checked nothing.
 func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 	var h headers.Publish
 	h.Parse(m.Header)
@@ -138,8 +139,8 @@ func (si *streamImport) meetsExpectations(m *store.Record, checked bool) bool {
 		(checked || h.LastSubject != nil || holds(h.ExpectedLastSubject, si.store.SubjectState(string(m.Subject)).Last))
 }
 
-// isFull reports whether a stream that discards new messages has no room for m. A checked message
-// counts as accepted if anything but the log may have made room.
+// isFull reports whether a stream that discards new messages has no space for m. A checked message counts as
+// accepted if anything other than the log may have freed space.
 func (si *streamImport) isFull(m *store.Record, checked bool) bool {
 	cfg, st := si.config, si.store.State()
 	removes := cfg.Retention != api.LimitsRetention || cfg.AllowMsgTTL || cfg.MaxAge > 0 || cfg.MaxMsgsPerSubject > 0

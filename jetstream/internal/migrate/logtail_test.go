@@ -17,9 +17,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// history is what a server of a cluster has written of the stream ORDERS: the log of its copies, and its block.
+// history is what a server of a cluster has written of the stream ORDERS: its Raft log, and its block.
 type history struct {
-	flags    string // behind each logged message: none before 2.11
+	flags    string // after each logged message: none before 2.11
 	settings string
 	snapshot string
 	log      []string
@@ -68,7 +68,7 @@ func (h *history) storeBatch(count byte, committed bool, payload string) {
 	}
 }
 
-// remove logs an entry, if there is one, and declares messages dead.
+// remove logs an entry, if there is one, and writes tombstones.
 func (h *history) remove(entry string, seqs ...uint64) {
 	if entry != "" {
 		h.log = append(h.log, entry)
@@ -91,7 +91,7 @@ func (h *history) skip(count uint64) {
 	h.block = samples.AppendRecord(h.block, "ORDERS-1", h.seq|samples.Erased, 0, "", "", "")
 }
 
-// originals returns the server's folder with a block in place of the whole one.
+// originals returns the server's directory with a block in place of the whole one.
 func (h *history) originals(block []byte) fstest.MapFS {
 	root := fstest.MapFS{}
 	samples.AddStream(root, "A", "ORDERS", `{"name":"ORDERS","storage":"file","num_replicas":3,"duplicate_window":120000000000`+h.settings+`}`, block)
@@ -99,8 +99,8 @@ func (h *history) originals(block []byte) fstest.MapFS {
 	return root
 }
 
-// takeOver imports a folder, and describes the copy.
-func takeOver(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
+// importAndDescribe imports a directory, and describes the copy.
+func importAndDescribe(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
 	t.Helper()
 	if r := importFrom(t, disk, root, Options{}); r.Err != nil {
 		t.Fatal(r.Err)
@@ -123,7 +123,7 @@ func takeOver(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
 	for _, cfg := range meta.Config.Sources {
 		cursor, err := s.Consumer(source.CursorName(&api.StreamSource{Name: cfg.Name}))
 		must(t, err)
-		fmt.Fprint(&text, " copied ", cursor.State().Delivered.Stream)
+		fmt.Fprint(&text, " sourced ", cursor.State().Delivered.Stream)
 	}
 	return text.String()
 }
@@ -192,7 +192,7 @@ var histories = []struct {
 	{"a source", since211, `,"sources":[{"name":"O"}]`, func(h *history) {
 		h.store("a", "Nats-Stream-Source: O 11 > > a", "one")
 		h.store("a", "Nats-Stream-Source: O 15 > > a", "two")
-	}, "1:one 2:two last 2 copied 15"},
+	}, "1:one 2:two last 2 sourced 15"},
 }
 
 func playMirror(h *history) {
@@ -203,15 +203,15 @@ func playMirror(h *history) {
 	h.skip(1)
 }
 
-// At whichever byte the block of a killed server ends, the log of the stream's copies makes up for it, and
-// each message has the sequence that its publisher was told.
+// Wherever the block of a killed server ends, the stream's Raft log makes up for it, and each message has the
+// sequence that was acknowledged to its publisher.
 func TestLogMakesUpForTheBlock(t *testing.T) {
 	for _, c := range histories {
 		t.Run(c.name, func(t *testing.T) {
 			h := &history{flags: c.flags, settings: c.settings}
 			c.play(h)
 			for end := range len(h.block) + 1 {
-				if got := takeOver(t, vfs.NewMem(), h.originals(h.block[:end])); got != c.want {
+				if got := importAndDescribe(t, vfs.NewMem(), h.originals(h.block[:end])); got != c.want {
 					t.Fatalf("with %d of %d bytes the copy has %q, want %q", end, len(h.block), got, c.want)
 				}
 			}
@@ -219,19 +219,19 @@ func TestLogMakesUpForTheBlock(t *testing.T) {
 	}
 }
 
-// A crash while the log is applied has nothing applied twice.
+// After a crash while the log is applied, no entry is applied twice.
 func TestLogIsAppliedOnce(t *testing.T) {
 	for _, c := range histories {
 		h := &history{flags: c.flags, settings: c.settings}
 		c.play(h)
 		root := h.originals(h.block[:len(h.block)/3])
 		counted := &vfs.Faults{FS: vfs.NewMem()}
-		takeOver(t, counted, root)
+		importAndDescribe(t, counted, root)
 		for call := range counted.Calls() {
 			disk := vfs.NewMem()
 			importFrom(t, &vfs.Faults{FS: disk, Hook: powerCut(call + 1)}, root, Options{})
 			for _, after := range []*vfs.Mem{disk.Kill(), disk.Crash(rand.New(rand.NewPCG(uint64(call), 1)))} {
-				if got := takeOver(t, after, root); got != c.want {
+				if got := importAndDescribe(t, after, root); got != c.want {
 					t.Fatalf("%s: after a crash at call %d the copy has %q, want %q", c.name, call+1, got, c.want)
 				}
 			}
@@ -239,7 +239,7 @@ func TestLogIsAppliedOnce(t *testing.T) {
 	}
 }
 
-// Messages that are neither in the block nor in the log are counted, so that another copy can be chosen.
+// Messages that are neither in the block nor in the log are counted, so that another replica can be chosen.
 // The others keep their sequences.
 func TestMissingMessagesAreCounted(t *testing.T) {
 	h := &history{flags: since211}
@@ -264,14 +264,14 @@ func TestMissingMessagesAreCounted(t *testing.T) {
 		"half a message":                        {"", nil, h.block[:2*size-1], "1:a last 2 missing 1"},
 	} {
 		h.snapshot, h.log = c.snapshot, c.log
-		if got := takeOver(t, vfs.NewMem(), h.originals(c.block)); got != c.want {
+		if got := importAndDescribe(t, vfs.NewMem(), h.originals(c.block)); got != c.want {
 			t.Errorf("%s: the copy has %q, want %q", name, got, c.want)
 		}
 	}
 }
 
-// Refused messages let the numbers in a log run ahead of the sequences. What was purged stays away all the
-// same, although only a tombstone tells where the stream has ended.
+// Refused messages make the numbers in a log higher than the sequences. Purged messages still do not come
+// back, although only a tombstone shows where the stream ended.
 func TestPurgedMessagesStayAway(t *testing.T) {
 	h := new(history)
 	h.refuse("a", "Nats-Expected-Last-Sequence: 7")
@@ -280,12 +280,12 @@ func TestPurgedMessagesStayAway(t *testing.T) {
 	h.remove("\x05" + `{"last_seq":2}`)
 	purged := samples.AppendRecord(nil, "ORDERS-1", 2|samples.Tombstone, h.time, "", "", "")
 	h.store("a", "", "three")
-	if got, want := takeOver(t, vfs.NewMem(), h.originals(purged)), "3:three last 3"; got != want {
+	if got, want := importAndDescribe(t, vfs.NewMem(), h.originals(purged)), "3:three last 3"; got != want {
 		t.Errorf("the copy has %q, want %q", got, want)
 	}
 }
 
-// After a power cut an index can know messages that the block has lost. They come from the log.
+// After a power cut an index can list messages that the block has lost. They are restored from the log.
 func TestLogMakesUpForWhatTheIndexKnows(t *testing.T) {
 	h := new(history)
 	for _, text := range []string{"a", "b", "c"} {
@@ -296,7 +296,7 @@ func TestLogMakesUpForWhatTheIndexKnows(t *testing.T) {
 		short.log = h.log[:entries]
 		root := short.originals(h.block[:len(h.block)/3])
 		root["A/streams/ORDERS/msgs/1.idx"] = &fstest.MapFile{Data: []byte("\x16\x01\x03\x60\x01\x02\x03\x06\x0012345678")} // 3 messages, from 1 at time 1 to 3 at time 3
-		if got := takeOver(t, vfs.NewMem(), root); got != want {
+		if got := importAndDescribe(t, vfs.NewMem(), root); got != want {
 			t.Errorf("with %d entries in the log the copy has %q, want %q", entries, got, want)
 		}
 	}

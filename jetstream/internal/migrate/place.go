@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// importRecord is what is remembered of a stream that was taken over.
+// importRecord is what is remembered of a stream that was migrated.
 type importRecord struct {
 	Account  string    `json:"account"`
 	Stream   string    `json:"stream"`
@@ -25,7 +25,7 @@ type importRecord struct {
 	Original string    `json:"original"` // its fingerprint
 }
 
-// accountDir returns the folder of an account's streams, as the server finds it.
+// accountDir returns the directory of an account's streams, as the server finds it.
 func (imp *importer) accountDir(name string) string {
 	dir := path.Join(imp.Dir, "jetstream")
 	names, _ := imp.FS.List(dir) // there may be none yet
@@ -55,13 +55,13 @@ func (imp *importer) findRecord(ref natsstore.Ref) (rec *importRecord, name stri
 	return nil, name, fmt.Errorf("the notes about %s are those of another stream", full)
 }
 
-// IsMigrated reports whether midge has taken over a stream of the nats-server whose folder is dir.
+// IsMigrated reports whether midge has migrated a stream of the nats-server whose directory is dir.
 func IsMigrated(disk vfs.FS, dir string, ref natsstore.Ref) bool {
 	rec, _, err := (&importer{Options: Options{FS: disk, Dir: dir}}).findRecord(ref)
 	return err == nil && rec != nil
 }
 
-// findEarlier reports whether a stream was taken over earlier, or is midge's own.
+// findEarlier reports whether a stream was migrated earlier, or is midge's own.
 func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) (bool, error) {
 	rec, _, err := imp.findRecord(ref)
 	if err != nil {
@@ -85,17 +85,16 @@ func (imp *importer) findEarlier(ref natsstore.Ref, original string, r *Result) 
 	if _, err := metafile.Read(imp.FS, target, importingName); err != nil || again {
 		return false, errOwn
 	}
-	r.Before = true // and a crash came before the record was written
+	r.Before = true // a crash came before the record was written
 	return true, imp.saveRecord(ref, original)
 }
 
-// describeChange returns the note for a stream whose original has changed since it was taken over.
+// describeChange returns the note for a stream whose original has changed since it was migrated.
 func (imp *importer) describeChange(stream string, taken time.Time) string {
 	return fmt.Sprintf("nats-server has written to it since midge took it over on %s: midge does not have that. Delete the stream in midge, and \"midge store import %s --again %s\" takes it over anew", taken.Format(time.DateTime), imp.Dir, stream)
 }
 
-// findPlace finds the folder of a stream, or one that is free for it. taken reports
-// whether the stream is there.
+// findPlace returns the directory of a stream, or a free one for it. taken reports whether the stream exists.
 func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err error) {
 	parent := imp.accountDir(ref.Account)
 	for i := range layout.MaxCandidates {
@@ -115,7 +114,7 @@ func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err e
 	return "", false, fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, ref.Name)
 }
 
-// saveRecord notes that a stream was taken over.
+// saveRecord notes that a stream was migrated.
 func (imp *importer) saveRecord(ref natsstore.Ref, original string) error {
 	if imp.DryRun {
 		return nil
@@ -153,8 +152,8 @@ func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) err
 	return nil
 }
 
-// configs returns the configurations of midge's streams in an account. They are read once:
-// with thousands of streams the files of all others would take longer than the copies.
+// configs returns the configurations of midge's streams in an account. They are cached: with thousands of
+// streams, rereading them would take longer than the copying.
 func (imp *importer) configs(account string) ([]*api.StreamConfig, error) {
 	if list, ok := imp.present[account]; ok {
 		return list, nil

@@ -19,83 +19,83 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// RegroupOptions are what a server needs to put streams together with others. All are required.
+// RegroupOptions configure a Regrouper. All are required.
 type RegroupOptions struct {
 	Server string // the name of this server
 	FS     vfs.FS
 	Dir    string // of its streams
 	Log    core.Logger
-	// State returns what is known of the list of streams, and Streams has it.
+	// State returns the current view of the meta group, and Streams has its assignments.
 	State   func() *cluster.State
 	Streams *meta.Assignments
 	RPC     *rpc.Endpoint
-	// Begin begins a stream from a copy on this server.
+	// Begin bootstraps a stream from a migrated replica on this server.
 	Begin func(b *Beginning) error
-	// Consumers returns the consumers of a stream as this server had them in its former cluster.
+	// Consumers returns the consumers of a stream as this server had them in its nats-server cluster.
 	Consumers func(account, stream string) ([]NATSConsumer, error)
-	// Attend brings this server's copy of a stream in line with the list.
+	// Attend reconciles this server's replica of a stream with its assignment.
 	Attend func(k meta.Key)
-	// Ready reports whether HoldBack was asked about all streams on the disk.
+	// Ready reports whether HoldBack has been called for all streams on the disk.
 	Ready func() bool
-	// Has reports whether this server's copy of a stream has everything, up to a sequence at least.
+	// Has reports whether this server's replica of a stream is complete, at least up to a sequence.
 	Has func(k meta.Key, last uint64) bool
 }
 
-// Regrouper is this server's part in putting streams together. Its methods may be called by any
-// goroutine.
+// Regrouper reassembles, together with the other servers, the streams of a nats-server cluster from their
+// migrated replicas. Any goroutine may call its methods.
 type Regrouper struct {
-	opt  RegroupOptions
-	list *NATSMeta // nil if the server has none
+	opt      RegroupOptions
+	natsMeta *natsMeta // nil if the server has none
 
-	mu         sync.Mutex // guards the fields below
-	waiting    map[meta.Key]*MigratedReplica
-	aside      []*MigratedReplica
-	keptLogged map[string]bool // folders that logKept has logged
-	// awaited has the streams with a waiting copy on any server, and the reason. Only the leader of the
-	// list has it, once it has asked the servers; it is nil otherwise.
+	mu          sync.Mutex // guards the fields below
+	waiting     map[meta.Key]*MigratedReplica
+	quarantined []*MigratedReplica
+	keptLogged  map[string]bool // directories that logKept has logged
+	// awaited has the streams with a waiting replica on any server, and the reason. Only the meta leader has
+	// it, once it has collected the offers; it is nil otherwise.
 	awaited map[meta.Key]awaited
 
-	// Owned by Run, on the server that leads the list.
-	since  time.Time // when copies began to wait
+	// Owned by Run, on the meta leader.
+	since  time.Time // when replicas began to wait
 	logged time.Time // when the reason was last logged
 }
 
-// awaited is a stream that is not there yet.
+// awaited is a stream that has not been bootstrapped yet.
 type awaited struct{ id, why string }
 
-// NewRegrouper makes a server's part.
+// NewRegrouper returns a Regrouper.
 func NewRegrouper(opt RegroupOptions) *Regrouper {
 	p := &Regrouper{opt: opt, waiting: make(map[meta.Key]*MigratedReplica), keptLogged: make(map[string]bool)}
 	var err error
-	if p.list, err = ReadNATSMeta(opt.FS, opt.Dir); err != nil {
+	if p.natsMeta, err = readNATSMeta(opt.FS, opt.Dir); err != nil {
 		opt.Log.Errorf("JetStream: the meta group of the nats-server cluster cannot be read: %v", err)
-		p.list = nil
+		p.natsMeta = nil
 	}
 	return p
 }
 
-// HoldBack reports whether a stream on disk must not be served, because it is a copy that waits for
-// others or was set aside, and if so keeps track of it.
+// HoldBack reports whether a stream on disk must not be served, because it is a migrated replica that waits
+// for others or was quarantined, and if so keeps track of it.
 func (p *Regrouper) HoldBack(account, dir string, m *layout.PlacedMeta) bool {
 	if m.Migrated == nil {
 		return false
 	}
 	c := &MigratedReplica{Account: account, Stream: m.Name, ID: layout.Identity(account, m.Name, m.Created), Migrated: *m.Migrated, Dir: dir}
-	aside := layout.IsQuarantined(dir)
-	if a := p.opt.Streams.Live(account, m.Name); !aside && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
+	quarantined := layout.IsQuarantined(dir)
+	if a := p.opt.Streams.Live(account, m.Name); !quarantined && a != nil && a.ID == c.ID && a.BootstrapServer == p.opt.Server {
 		return false // it was chosen
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if aside {
-		p.aside = append(p.aside, c)
+	if quarantined {
+		p.quarantined = append(p.quarantined, c)
 	} else {
 		p.waiting[c.key()] = c
 	}
 	return true
 }
 
-// RemoveWaiting notes that a copy does not wait any more.
+// RemoveWaiting notes that a replica does not wait any more.
 func (p *Regrouper) RemoveWaiting(c *MigratedReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,22 +104,22 @@ func (p *Regrouper) RemoveWaiting(c *MigratedReplica) {
 	}
 }
 
-// CountWaiting returns how many copies on this server wait for a choice, as far as it knows them.
+// CountWaiting returns how many replicas on this server wait for a choice, as far as it knows them.
 func (p *Regrouper) CountWaiting() int {
-	if p.list != nil && !p.opt.Ready() {
+	if p.natsMeta != nil && !p.opt.Ready() {
 		return 1
 	}
 	return len(p.unassignedReplicas())
 }
 
-// waitingReplicas returns the copies that wait.
+// waitingReplicas returns the replicas that wait.
 func (p *Regrouper) waitingReplicas() []*MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Values(p.waiting))
 }
 
-// unassignedReplicas returns the waiting copies whose streams are not in the list.
+// unassignedReplicas returns the waiting replicas whose streams have no assignment.
 func (p *Regrouper) unassignedReplicas() (list []MigratedReplica) {
 	for _, c := range p.waitingReplicas() {
 		if a := p.opt.Streams.Live(c.Account, c.Stream); a == nil {
@@ -129,15 +129,15 @@ func (p *Regrouper) unassignedReplicas() (list []MigratedReplica) {
 	return list
 }
 
-// WaitReason returns why a stream has not begun yet, "" if it is not known to be waiting. Only the
-// leader of the list knows.
+// WaitReason returns why a stream has not been bootstrapped yet, "" if it is not known to be waiting. Only the
+// meta leader knows.
 func (p *Regrouper) WaitReason(k meta.Key) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.awaited[k].why
 }
 
-// BlocksStream reports whether a new stream must not be listed now, because copies of another one with its
+// BlocksStream reports whether a new stream must not be assigned now, because replicas of another one with its
 // name wait on some server.
 func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	p.mu.Lock()
@@ -149,15 +149,15 @@ func (p *Regrouper) BlocksStream(k meta.Key, id string) bool {
 	return ok && a.id != id
 }
 
-// HasWaiting reports whether a copy of a stream waits here. If it was chosen, Run begins the stream
-// from it, even if the first attempt failed after the stream was listed.
+// HasWaiting reports whether a replica of a stream waits here. If it was chosen, Run bootstraps the stream
+// from it, even if the first attempt failed after the stream was assigned.
 func (p *Regrouper) HasWaiting(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting[k] != nil
 }
 
-// Quarantine moves a stream's waiting copy, if any, out of the way because another copy was chosen.
+// Quarantine moves a stream's waiting replica, if any, out of the way because another replica was chosen.
 func (p *Regrouper) Quarantine(k meta.Key) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -172,7 +172,7 @@ func (p *Regrouper) Quarantine(k meta.Key) error {
 	delete(p.waiting, k)
 	moved := *c
 	moved.Dir = dir
-	p.aside = append(p.aside, &moved)
+	p.quarantined = append(p.quarantined, &moved)
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (p *Regrouper) Run(stop <-chan struct{}) {
 	})
 }
 
-// reconcile acts on what the list says about a waiting copy.
+// reconcile acts on the assignment of a waiting replica's stream.
 func (p *Regrouper) reconcile(c *MigratedReplica) {
 	a := p.opt.Streams.Get(c.Account, c.Stream)
 	var err error
@@ -216,9 +216,9 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 	case slices.Contains(a.Members, p.opt.Server):
 		p.opt.Attend(c.key())
 		p.mu.Lock()
-		if p.waiting[c.key()] == c { // this server has got its new copy beside it
+		if p.waiting[c.key()] == c { // this server has created its new replica beside it
 			delete(p.waiting, c.key())
-			p.aside = append(p.aside, c)
+			p.quarantined = append(p.quarantined, c)
 		}
 		p.mu.Unlock()
 	}
@@ -227,7 +227,7 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 	}
 }
 
-// logKept logs once what became of a copy that stays.
+// logKept logs, once, why a replica is kept but not served.
 func (p *Regrouper) logKept(c *MigratedReplica, why string) {
 	p.mu.Lock()
 	before := p.keptLogged[c.Dir]
@@ -238,10 +238,11 @@ func (p *Regrouper) logKept(c *MigratedReplica, why string) {
 	}
 }
 
-// removeReplaced removes copies that were set aside, once this server's new copy has all their messages.
+// removeReplaced removes replicas that were quarantined, once this server's new replica has all their
+// messages.
 func (p *Regrouper) removeReplaced() {
 	p.mu.Lock()
-	list := slices.Clone(p.aside)
+	list := slices.Clone(p.quarantined)
 	p.mu.Unlock()
 	for _, c := range list {
 		a := p.opt.Streams.Get(c.Account, c.Stream)
@@ -262,12 +263,12 @@ func (p *Regrouper) removeReplaced() {
 			p.opt.Log.Warnf("JetStream: remove %s, which a new replica has replaced: %v", c.Dir, err)
 		}
 		p.mu.Lock()
-		p.aside = slices.DeleteFunc(p.aside, func(x *MigratedReplica) bool { return x == c })
+		p.quarantined = slices.DeleteFunc(p.quarantined, func(x *MigratedReplica) bool { return x == c })
 		p.mu.Unlock()
 	}
 }
 
-// removeReplica removes midge's copy. The files of the nats-server stay.
+// removeReplica removes midge's replica. The files of the nats-server stay.
 func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 	err := metafile.Rename(p.opt.FS, c.Dir, layout.StreamFile, layout.DeletedFile)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
@@ -276,22 +277,22 @@ func (p *Regrouper) removeReplica(c *MigratedReplica) error {
 	return layout.Clear(p.opt.FS, c.Dir, layout.DeletedFile)
 }
 
-// regroupRequest is what one server asks of another.
+// regroupRequest is a request from the meta leader. An empty one requests the server's offer.
 type regroupRequest struct {
-	// Listed asks which of these streams and consumers the server's former list has.
-	Listed []string `json:"listed,omitempty"`
-	// Consumers asks for the consumers that the copy of a stream had.
+	// Assigned requests those of these stream and consumer IDs that are in the server's natsMeta.
+	Assigned []string `json:"listed,omitempty"`
+	// Consumers requests the consumers that the replica of a stream had.
 	Consumers *MigratedReplica `json:"consumers,omitempty"`
-	// Begin orders a copy to begin its stream.
+	// Begin orders the server to bootstrap a stream from its replica.
 	Begin *Beginning `json:"begin,omitempty"`
-	// Gone sets a copy aside: the former cluster had deleted its stream.
+	// Gone orders the server to quarantine a replica: the nats-server cluster had deleted its stream.
 	Gone *MigratedReplica `json:"gone,omitempty"`
 }
 
-// RegroupMethod names this package's calls between servers.
+// RegroupMethod is the method of this package's requests between servers.
 const RegroupMethod = "regroup"
 
-// Serve handles another server's call. An empty question is answered with this server's offer.
+// Serve handles another server's request.
 func (p *Regrouper) Serve(c *rpc.Request) (any, *api.Error) {
 	var q regroupRequest
 	if err := c.Read(&q); err != nil {
@@ -302,12 +303,12 @@ func (p *Regrouper) Serve(c *rpc.Request) (any, *api.Error) {
 
 func (p *Regrouper) serveRequest(q *regroupRequest) any {
 	switch {
-	case q.Listed != nil:
-		return slices.DeleteFunc(q.Listed, func(id string) bool {
-			if p.list == nil {
+	case q.Assigned != nil:
+		return slices.DeleteFunc(q.Assigned, func(id string) bool {
+			if p.natsMeta == nil {
 				return false
 			}
-			_, ok := slices.BinarySearch(p.list.IDs, id)
+			_, ok := slices.BinarySearch(p.natsMeta.IDs, id)
 			return !ok
 		})
 	case q.Consumers != nil:
@@ -329,14 +330,14 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 		}
 		return nil
 	}
-	o := offer{Server: p.opt.Server, Copies: p.unassignedReplicas(), Part: !p.opt.Ready()}
-	if p.list != nil {
-		o.Term, o.Index, o.Servers = p.list.Term, p.list.Index, p.list.Servers
+	o := offer{Server: p.opt.Server, Replicas: p.unassignedReplicas(), Partial: !p.opt.Ready()}
+	if p.natsMeta != nil {
+		o.Term, o.Index, o.Servers = p.natsMeta.Term, p.natsMeta.Index, p.natsMeta.Servers
 	}
 	return o
 }
 
-// findReplica returns the copy that another server means, nil if it does not wait any more.
+// findReplica returns the local replica that x refers to, nil if it is not waiting any more.
 func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -346,7 +347,7 @@ func (p *Regrouper) findReplica(x *MigratedReplica) *MigratedReplica {
 	return nil
 }
 
-// keepDeletedReplica keeps a copy whose stream the former cluster had deleted.
+// keepDeletedReplica keeps a replica whose stream the nats-server cluster had deleted.
 func (p *Regrouper) keepDeletedReplica(c *MigratedReplica) {
 	dir, err := layout.Quarantine(p.opt.FS, c.Dir)
 	if err != nil {

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Beginning instructs the server with the chosen copy of a stream to begin it.
+// Beginning instructs the server with the chosen replica of a stream to bootstrap it.
 type Beginning struct {
 	Copy *MigratedReplica `json:"copy"`
-	// Servers are to have the stream, this one first.
+	// Servers are the servers to assign the stream to, this one first.
 	Servers []string `json:"servers"`
-	// Consumers are all consumers of the stream, and Deleted the names of those that the former cluster
-	// had deleted. Both are empty if the chosen copy's consumers are already the newest.
+	// Consumers are all consumers of the stream, and Deleted the names of those that the nats-server cluster
+	// had deleted. Both are empty if the chosen replica's consumers are already the newest.
 	Consumers []NATSConsumer `json:"consumers,omitempty"`
 	Deleted   []string       `json:"deleted,omitempty"`
 }
@@ -22,9 +22,8 @@ type replicaConsumers struct {
 	List  []NATSConsumer `json:"list,omitempty"`
 }
 
-// planBeginning works out how a stream begins. newest is the server with the newest list of the
-// former cluster.
-func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) {
+// planBootstrap returns the instruction to bootstrap a stream. newest is the server with the newest natsMeta.
+func (p *Regrouper) planBootstrap(c *choice, newest string) (*Beginning, error) {
 	b := &Beginning{Copy: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
 		return b, nil
@@ -34,10 +33,10 @@ func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) 
 	var ids []string
 	for _, server := range c.servers {
 		var x replicaConsumers
-		if err := p.askServer(server, &regroupRequest{Consumers: &c.MigratedReplica}, &x); err != nil {
+		if err := p.callServer(server, &regroupRequest{Consumers: &c.MigratedReplica}, &x); err != nil {
 			return nil, err
 		}
-		if server == c.holder {
+		if server == c.bootstrapServer {
 			own = x
 		} else {
 			others = append(others, x.List...)
@@ -49,11 +48,11 @@ func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) 
 	if !own.Known || len(ids) == 0 {
 		return b, nil
 	}
-	listed, err := p.findAssigned(newest, ids)
+	assigned, err := p.findAssigned(newest, ids)
 	if err != nil {
 		return nil, err
 	}
-	list, deleted, same := compareConsumers(own.List, others, listed)
+	list, deleted, same := compareConsumers(own.List, others, assigned)
 	if !same {
 		b.Consumers, b.Deleted = list, deleted
 	}
@@ -62,9 +61,9 @@ func (p *Regrouper) planBeginning(c *choice, newest string) (*Beginning, error) 
 
 // compareConsumers returns the newest version of each consumer, and the names of those that were
 // deleted. same reports whether own needs no change; in a tie own wins.
-func compareConsumers(own, others []NATSConsumer, listed map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
+func compareConsumers(own, others []NATSConsumer, assigned map[string]bool) (newest []NATSConsumer, deleted []string, same bool) {
 	for _, x := range own {
-		if listed[x.ID] {
+		if assigned[x.ID] {
 			newest = append(newest, x)
 		} else {
 			deleted = append(deleted, x.Name)
@@ -72,7 +71,7 @@ func compareConsumers(own, others []NATSConsumer, listed map[string]bool) (newes
 	}
 	same = len(deleted) == 0
 	for _, x := range others {
-		if !listed[x.ID] {
+		if !assigned[x.ID] {
 			continue
 		}
 		i := slices.IndexFunc(newest, func(o NATSConsumer) bool { return o.ID == x.ID })

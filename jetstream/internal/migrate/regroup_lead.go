@@ -12,17 +12,18 @@ import (
 )
 
 const (
-	// maxBegun bounds the streams that are begun in one round.
-	maxBegun = 200
-	// latecomers is how long a stream waits for its remaining copies once enough are there: servers
-	// that start together are not equally fast, and a consumer may have only one copy.
-	latecomers = 10 * time.Second
-	// regroupTimeout is how long copies may wait before the reason is logged; it is logged again after pause.
+	// maxBootstraps bounds the streams that are bootstrapped in one round.
+	maxBootstraps = 200
+	// gracePeriod is how long a stream waits for its remaining replicas once enough are present: servers that
+	// start together are not equally fast, and a consumer may have only one replica.
+	gracePeriod = 10 * time.Second
+	// regroupTimeout is how long replicas may wait before the reason is logged; it is logged again after
+	// regroupPause.
 	regroupTimeout = 30 * time.Second
 	regroupPause   = 5 * time.Minute
 )
 
-// planStreams begins the streams of which enough copies are present. It runs on the leader of the list.
+// planStreams bootstraps the streams of which enough replicas are present. It runs on the meta leader.
 func (p *Regrouper) planStreams(st *cluster.State) {
 	if !anyWaits(st) {
 		p.noteAwaited(map[meta.Key]awaited{})
@@ -32,7 +33,7 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	if p.since.IsZero() {
 		p.since = time.Now()
 	}
-	offers, whole := p.askServers(st)
+	offers, whole := p.collectOffers(st)
 	newest, missing := newestMeta(offers)
 	streams, now := chooseReplicas(offers), make(map[meta.Key]awaited)
 	var ids []string
@@ -51,16 +52,16 @@ func (p *Regrouper) planStreams(st *cluster.State) {
 	if missing > 0 {
 		return
 	}
-	listed, err := p.findAssigned(newest, ids)
+	assigned, err := p.findAssigned(newest, ids)
 	if err != nil {
 		p.opt.Log.Debugf("JetStream: %v", err)
 		return
 	}
-	p.beginStreams(streams, listed, newest)
-	p.quarantineDeleted(offers, listed)
+	p.bootstrapStreams(streams, assigned, newest)
+	p.quarantineDeleted(offers, assigned)
 }
 
-// anyWaits reports whether any server has copies that wait.
+// anyWaits reports whether any server has replicas that wait.
 func anyWaits(st *cluster.State) bool {
 	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.Waiting > 0 })
 }
@@ -90,17 +91,18 @@ func (p *Regrouper) logAwaited(now map[meta.Key]awaited) {
 	}
 }
 
-// askServers asks all servers what they have from their former cluster, and reports whether all have answered.
-func (p *Regrouper) askServers(st *cluster.State) (list []offer, whole bool) {
+// collectOffers requests the offers of all servers, and reports whether all have responded with a complete
+// one.
+func (p *Regrouper) collectOffers(st *cluster.State) (list []offer, whole bool) {
 	var mu sync.Mutex
 	own := p.serveRequest(&regroupRequest{}).(offer)
-	list, whole = []offer{own}, !own.Part
+	list, whole = []offer{own}, !own.Partial
 	p.opt.RPC.CallAll(st.Others(p.opt.Server), func(server string) error {
 		var o offer
 		err := p.opt.RPC.Call(server, RegroupMethod, &regroupRequest{}, &o, nil)
 		mu.Lock()
 		defer mu.Unlock()
-		if whole = whole && err == nil && !o.Part; err == nil {
+		if whole = whole && err == nil && !o.Partial; err == nil {
 			list = append(list, o)
 		}
 		return err
@@ -108,13 +110,13 @@ func (p *Regrouper) askServers(st *cluster.State) (list []offer, whole bool) {
 	return list, whole
 }
 
-// findAssigned returns which of these streams and consumers are in a server's former list. If server
-// is "", because none has a list, all count as listed.
+// findAssigned returns which of these streams and consumers are in a server's natsMeta. If server is "",
+// because none has one, all count as assigned.
 func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
-		q := &regroupRequest{Listed: slices.Clone(ids)}
+		q := &regroupRequest{Assigned: slices.Clone(ids)}
 		ids = nil
-		if err := p.askServer(server, q, &ids); err != nil {
+		if err := p.callServer(server, q, &ids); err != nil {
 			return nil, err
 		}
 	}
@@ -125,37 +127,37 @@ func (p *Regrouper) findAssigned(server string, ids []string) (map[string]bool, 
 	return has, nil
 }
 
-// beginStreams orders the servers with the chosen copies to begin their streams. list is the server
-// with the newest list of the former cluster.
-func (p *Regrouper) beginStreams(streams map[string]*choice, listed map[string]bool, list string) {
+// bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. newest is the
+// server with the newest natsMeta.
+func (p *Regrouper) bootstrapStreams(streams map[string]*choice, assigned map[string]bool, newest string) {
 	begun := 0
 	for _, c := range streams {
-		if !listed[c.ID] || c.missing > 0 || begun == maxBegun || len(c.servers) < c.Replicas && time.Since(p.since) < latecomers {
+		if !assigned[c.ID] || c.missing > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.since) < gracePeriod {
 			continue
 		}
 		begun++
-		b, err := p.planBeginning(c, list)
+		b, err := p.planBootstrap(c, newest)
 		if err != nil {
 			p.opt.Log.Debugf("JetStream stream '%s > %s' cannot start yet: %v", c.Account, c.Stream, err)
 			continue
 		}
-		p.sendOrder(c.holder, &regroupRequest{Begin: b})
+		p.sendOrder(c.bootstrapServer, &regroupRequest{Begin: b})
 	}
 }
 
-// quarantineDeleted orders servers to set aside their copies of streams that the former cluster had
+// quarantineDeleted orders servers to quarantine their replicas of streams that the nats-server cluster had
 // deleted.
-func (p *Regrouper) quarantineDeleted(offers []offer, listed map[string]bool) {
+func (p *Regrouper) quarantineDeleted(offers []offer, assigned map[string]bool) {
 	for _, o := range offers {
-		for i := range o.Copies {
-			if !listed[o.Copies[i].ID] {
-				p.sendOrder(o.Server, &regroupRequest{Gone: &o.Copies[i]})
+		for i := range o.Replicas {
+			if !assigned[o.Replicas[i].ID] {
+				p.sendOrder(o.Server, &regroupRequest{Gone: &o.Replicas[i]})
 			}
 		}
 	}
 }
 
-// sendOrder sends an order to a server, which may be this one, and expects no answer.
+// sendOrder sends a request to a server, which may be this one, and expects no response.
 func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 	if server == p.opt.Server {
 		p.serveRequest(q)
@@ -166,8 +168,8 @@ func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 	}
 }
 
-// askServer asks a server, which may be this one, and decodes the answer.
-func (p *Regrouper) askServer(server string, q *regroupRequest, into any) error {
+// callServer sends a request to a server, which may be this one, and decodes the response.
+func (p *Regrouper) callServer(server string, q *regroupRequest, into any) error {
 	if server != p.opt.Server {
 		return p.opt.RPC.Call(server, RegroupMethod, q, into, nil)
 	}

@@ -9,88 +9,87 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// MigratedReplica is a copy of a stream that waits for others.
+// MigratedReplica is a replica migrated from a nats-server cluster that waits for the other replicas.
 type MigratedReplica struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
-	ID      string `json:"id"` // as the list of streams has it
+	ID      string `json:"id"` // as in the stream's assignment
 	layout.Migrated
 	Dir string `json:"-"`
 }
 
 func (c *MigratedReplica) key() meta.Key { return meta.Key{Account: c.Account, Stream: c.Stream} }
 
-// countKept returns how many sequences the copy accounts for.
+// countKept returns how many sequences the replica accounts for.
 func (c *MigratedReplica) countKept() uint64 { return c.Last - min(c.Missing, c.Last) }
 
-// offer is what a server has from its former cluster.
+// offer is what a server has migrated from its nats-server cluster.
 type offer struct {
-	Server string            `json:"server"`
-	Copies []MigratedReplica `json:"copies,omitempty"`
-	Part   bool              `json:"part,omitempty"` // the server may have more copies
-	// Term and Index are the position of its list of the cluster's streams, 0 if it has none. Servers
-	// is how many servers kept that list.
+	Server   string            `json:"server"`
+	Replicas []MigratedReplica `json:"copies,omitempty"`
+	Partial  bool              `json:"part,omitempty"` // the server may have more replicas
+	// Term, Index and Servers are those of its natsMeta, 0 if it has none.
 	Term    uint64 `json:"term,omitempty"`
 	Index   uint64 `json:"index,omitempty"`
 	Servers int    `json:"servers,omitempty"`
 }
 
-// compareMeta returns a number above 0 if the server's list is newer than another one's.
+// compareMeta returns a positive number if o's natsMeta is newer than x's.
 func (o *offer) compareMeta(x *offer) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
-// newestMeta returns the server with the newest list, and how many more lists are needed to be sure
-// that there is no newer one. If no server has a list, none is needed.
+// newestMeta returns the server with the newest natsMeta, and how many more are needed to be sure that there
+// is no newer one. If no server has one, none is needed.
 func newestMeta(offers []offer) (server string, missing int) {
 	var best offer
-	lists := 0
+	states := 0
 	for _, o := range offers {
 		if o.Index == 0 {
 			continue
 		}
-		lists++
+		states++
 		if o.compareMeta(&best) > 0 {
 			best = o
 		}
 	}
-	if lists == 0 {
+	if states == 0 {
 		return "", 0
 	}
-	return best.Server, max(majority(best.Servers)-lists, 0)
+	return best.Server, max(majority(best.Servers)-states, 0)
 }
 
 func majority(n int) int { return n/2 + 1 }
 
-// choice is a stream, the copy that it begins with, and the servers that are to have it.
+// choice is the replica from which a stream is bootstrapped, and the servers that the stream is assigned to.
 type choice struct {
 	MigratedReplica
-	holder  string
-	servers []string // the holder first
-	missing int      // how many more copies are needed to choose
+	bootstrapServer string
+	servers         []string // the bootstrap server first
+	missing         int      // how many more replicas are needed to choose
 }
 
-// chooseReplicas finds the most complete copy of each stream.
+// chooseReplicas finds the most complete replica of each stream.
 func chooseReplicas(offers []offer) map[string]*choice {
 	type held struct {
 		MigratedReplica
 		*offer
 	}
-	copies := make(map[string][]held)
+	replicas := make(map[string][]held)
 	for i := range offers {
-		for _, c := range offers[i].Copies {
-			copies[c.ID] = append(copies[c.ID], held{c, &offers[i]})
+		for _, c := range offers[i].Replicas {
+			replicas[c.ID] = append(replicas[c.ID], held{c, &offers[i]})
 		}
 	}
 	all := make(map[string]*choice)
-	for id, list := range copies {
+	for id, list := range replicas {
 		slices.SortFunc(list, func(a, b held) int {
-			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.offer), cmp.Compare(a.Server, b.Server)) // the server with the newer list may have a newer configuration
+			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.offer), cmp.Compare(a.Server, b.Server)) // the server with the newer natsMeta may have a newer configuration
 		})
 		if list[0].Missing > 0 { // the newest log does not help then
 			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countKept(), a.countKept()) })
 		}
-		best := &choice{MigratedReplica: list[0].MigratedReplica, holder: list[0].Server}
+		best := &choice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {
 			best.servers = append(best.servers, c.Server)
 		}

@@ -8,42 +8,42 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Of a stream with three copies two are enough, and the one with the newest log counts: a longer copy
-// may have what was never agreed on.
+// Two of a stream's three replicas are enough, and the one with the newest log is chosen: a longer replica may
+// have uncommitted entries.
 func TestNewestLogIsChosen(t *testing.T) {
-	copyOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
+	replicaOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
 		return MigratedReplica{Account: "A", Stream: id, ID: id, Migrated: layout.Migrated{Replicas: replicas, Term: term, Index: index, Last: last}}
 	}
 	got := chooseReplicas([]offer{
-		{Server: "N1", Copies: []MigratedReplica{copyOf("ORDERS", 3, 4, 90, 120), copyOf("ALONE", 3, 1, 5, 5)}},
-		{Server: "N2", Copies: []MigratedReplica{copyOf("ORDERS", 3, 5, 80, 100), copyOf("SINGLE", 1, 0, 0, 7)}},
+		{Server: "N1", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 4, 90, 120), replicaOf("ALONE", 3, 1, 5, 5)}},
+		{Server: "N2", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 5, 80, 100), replicaOf("SINGLE", 1, 0, 0, 7)}},
 	})
-	if c := got["ORDERS"]; c.holder != "N2" || c.missing != 0 || !slices.Equal(c.servers, []string{"N2", "N1"}) {
-		t.Errorf("ORDERS begins with %+v", c)
+	if c := got["ORDERS"]; c.bootstrapServer != "N2" || c.missing != 0 || !slices.Equal(c.servers, []string{"N2", "N1"}) {
+		t.Errorf("ORDERS is bootstrapped from %+v", c)
 	}
 	if c := got["ALONE"]; c.missing != 1 {
-		t.Errorf("one of three copies is enough: %+v", c)
+		t.Errorf("one of three replicas is enough: %+v", c)
 	}
-	if c := got["SINGLE"]; c.holder != "N2" || c.missing != 0 {
-		t.Errorf("the only copy of SINGLE does not count: %+v", c)
+	if c := got["SINGLE"]; c.bootstrapServer != "N2" || c.missing != 0 {
+		t.Errorf("the only replica of SINGLE does not count: %+v", c)
 	}
 }
 
-// The list of more than half of the former servers is asked for before one is believed.
-func TestNewestListIsBelieved(t *testing.T) {
-	lists := []offer{{Server: "N1", Term: 2, Index: 50, Servers: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, Servers: 5}}
-	if server, missing := newestMeta(lists); server != "N3" || missing != 1 {
+// The newest meta state is trusted only once a majority of the nats-server cluster has offered one.
+func TestNewestMetaNeedsAMajority(t *testing.T) {
+	states := []offer{{Server: "N1", Term: 2, Index: 50, Servers: 5}, {Server: "N2"}, {Server: "N3", Term: 3, Index: 40, Servers: 5}}
+	if server, missing := newestMeta(states); server != "N3" || missing != 1 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
-	if server, missing := newestMeta(append(lists, offer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
+	if server, missing := newestMeta(append(states, offer{Server: "N4", Term: 3, Index: 39, Servers: 5})); server != "N3" || missing != 0 {
 		t.Errorf("that of %s, %d are missing", server, missing)
 	}
 	if server, missing := newestMeta([]offer{{Server: "N1"}}); server != "" || missing != 0 {
-		t.Errorf("without any list: that of %q, %d are missing", server, missing)
+		t.Errorf("without any meta state: that of %q, %d are missing", server, missing)
 	}
 }
 
-// Of each consumer the newest position counts, whoever has it, and one that was deleted does not come back.
+// Each consumer gets its newest position, whichever server has it, and a deleted one does not come back.
 func TestNewestConsumersCount(t *testing.T) {
 	of := func(id, name string, term, index uint64) NATSConsumer {
 		return NATSConsumer{ID: id, Name: name, Term: term, Index: index}
@@ -66,18 +66,18 @@ func TestNewestConsumersCount(t *testing.T) {
 	}
 }
 
-// A copy whose files have lost messages gives way to one with more, but not to one that is far behind.
-func TestDamagedCopyGivesWay(t *testing.T) {
+// A replica whose files have lost messages loses to one with more messages, but not to one that is far behind.
+func TestDamagedReplicaIsPassedOver(t *testing.T) {
 	on := func(server string, index, last, missing uint64) offer {
-		return offer{Server: server, Copies: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
+		return offer{Server: server, Replicas: []MigratedReplica{{ID: "S", Migrated: layout.Migrated{Replicas: 3, Term: 1, Index: index, Last: last, Missing: missing}}}}
 	}
 	for want, offers := range map[string][]offer{
 		"as new":  {on("damaged", 90, 90, 1), on("as new", 90, 90, 0)},
 		"older":   {on("damaged", 90, 90, 30), on("older", 88, 88, 0), on("far behind", 5, 5, 0)},
 		"damaged": {on("damaged", 90, 90, 30), on("far behind", 5, 5, 0)},
 	} {
-		if got := chooseReplicas(offers)["S"].holder; got != want {
-			t.Errorf("the copy %q is chosen, want %q", got, want)
+		if got := chooseReplicas(offers)["S"].bootstrapServer; got != want {
+			t.Errorf("the replica %q is chosen, want %q", got, want)
 		}
 	}
 }

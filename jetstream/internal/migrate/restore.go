@@ -20,36 +20,36 @@ import (
 
 // Limits are those of the account and the server that a stream is restored in.
 type Limits interface {
-	// AdmitBytes returns an error if there is no room for size more bytes, which may be negative.
+	// AdmitBytes returns an error if there is no space for size more bytes, which may be negative.
 	AdmitBytes(size int64) error
-	// PrepareConsumer fills in a consumer's defaults, and returns an error if a create would refuse its
-	// configuration, or one more consumer beside so many others.
+	// PrepareConsumer fills in a consumer's defaults. It returns an error if a create request would refuse the
+	// configuration, or if the limits allow no consumer in addition to others.
 	PrepareConsumer(cfg *api.ConsumerConfig, others int) error
 	// AdmitConsumer returns an error if a prepared consumer cannot be added to those of the stream.
 	AdmitConsumer(name string, cfg *api.ConsumerConfig) error
 }
 
-// deadBytes is how far a backup in tar form may exceed the storage limits while it is read. It has
-// deleted messages, and names them only behind the messages.
+// deadBytes is how far a backup in tar form may exceed the storage limits while it is read. It contains
+// deleted messages, and identifies them only after all messages.
 const deadBytes = 16 << 20
 
-// minMessageBytes is less than any stored message counts for.
+// minMessageBytes is a lower bound for the accounted size of a stored message.
 const minMessageBytes = 16
 
-// restore is what is known while an archive is read into a stream.
+// restore is the state of reading an archive into a stream.
 type restore struct {
 	stream    *stream.Stream
 	config    *api.StreamConfig
 	limits    Limits
 	overdraft int64 // bytes that may be stored beyond the limits for now
 	sources   sourcePositions
-	consumers []func() error // they need the messages
+	consumers []func() error // each adds a consumer, once the messages are stored
 	visible   int            // how many of them count against max_consumers
 }
 
-// Restore reads an archive into a stream that is not yet visible to others. The stream's limits
-// apply only at the end: an archive may contain messages that it declares dead later. For the same
-// reason the caller has to check the storage limits once more afterwards.
+// Restore reads an archive into a stream that is not yet visible to others. The stream's limits apply only at
+// the end: an archive may contain messages that it marks as deleted later. For the same reason the caller must
+// check the storage limits once more afterwards.
 func Restore(s *stream.Stream, archive io.Reader, limits Limits, pool *backup.Pool) error {
 	share := pool.NewShare()
 	defer share.Release()
@@ -126,8 +126,8 @@ func (r *restore) finishRestore(last uint64) error {
 	return s.CommitRestored()
 }
 
-// checkDiscardNew returns an error if the stream has more than its limits allow. Only with discard
-// new can it: no message may be removed to make it fit.
+// checkDiscardNew returns an error if the stream exceeds its limits. That is possible only with discard new,
+// where no message may be removed to make it fit.
 func (r *restore) checkDiscardNew() error {
 	const remedy = "%w: raise %s to %d in the configuration that is restored"
 	switch c, have := r.config, r.stream.Messages.State(); {
@@ -140,7 +140,7 @@ func (r *restore) checkDiscardNew() error {
 	return nil
 }
 
-// removeDead removes what the index of an archive does not have.
+// removeDead removes the messages that the archive's index does not list as live.
 func (r *restore) removeDead(live func(seq uint64, time int64) bool) error {
 	s := r.stream
 	var rec store.Record

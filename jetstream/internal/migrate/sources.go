@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sourcePositions record how far other streams have been copied into this one, keyed as the copies'
-// headers name them: stream, filters and destinations.
+// sourcePositions record how far other streams have been sourced into this one, keyed as in the headers of
+// sourced messages: stream, filters and destinations.
 type sourcePositions map[string]sourcePosition
 
 type sourcePosition struct {
@@ -20,14 +20,14 @@ type sourcePosition struct {
 	From uint64 `json:"from"` // headers of messages before this sequence are older
 }
 
-// Headers can add so many positions, fewer with long keys.
+// Limits on the positions that headers can add: their number, and the size of their keys.
 const (
 	maxSourcePositions = 10_000
 	maxSourceKeyBytes  = 16 << 20
 )
 
-// addSaved adds the positions that nats-server saves since 2.15. They are all that is left when the
-// copied messages are gone, as in a work queue.
+// addSaved adds the positions that nats-server saves since 2.15. They are all that is left when the sourced
+// messages have been removed, as in a work queue.
 func (p *sourcePositions) addSaved(s *natsstore.Stream) {
 	for _, src := range s.Sources {
 		p.set(src.Name, sourcePosition{src.Seq, s.SourcesUntil})
@@ -38,9 +38,9 @@ func (p *sourcePositions) set(name string, at sourcePosition) {
 	if *p == nil {
 		*p = make(sourcePositions)
 	}
-	room := len(*p) < maxSourcePositions && len(*p)*len(name) < maxSourceKeyBytes
-	if old, ok := (*p)[name]; ok && at.From >= old.From || !ok && room {
-		(*p)[strings.Clone(name)] = at // not with the rest of its header
+	fits := len(*p) < maxSourcePositions && len(*p)*len(name) < maxSourceKeyBytes
+	if old, ok := (*p)[name]; ok && at.From >= old.From || !ok && fits {
+		(*p)[strings.Clone(name)] = at // do not retain the whole header
 	}
 }
 
@@ -67,9 +67,8 @@ func (p *sourcePositions) noteMessage(m *store.Record) {
 	p.set(name, sourcePosition{seq, m.Seq})
 }
 
-// state returns where the copying of a source continues. If two servers both have a stream of that
-// name, their positions cannot be told apart and the lower one is used: a duplicate is better than
-// a gap.
+// state returns the position from which a source resumes. If two servers both have a stream of that name,
+// their positions cannot be told apart and the lower one is used: a duplicate is better than a gap.
 func (p sourcePositions) state(cfg *api.StreamSource) store.ConsumerState {
 	filters, dests := cmp.Or(cfg.FilterSubject, ">"), ">"
 	if len(cfg.SubjectTransforms) > 0 {

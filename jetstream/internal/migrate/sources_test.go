@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A source goes on where nats-server was with it, whatever that has called it: what was
-// copied does not come twice, and nothing is left out.
-func TestSourcesGoOnWhereTheyWere(t *testing.T) {
+// A source resumes at nats-server's position, whichever form its key had there: no message is sourced twice,
+// and none is skipped.
+func TestSourcesResumeWhereTheyWere(t *testing.T) {
 	external := &api.ExternalStream{APIPrefix: "$JS.hub.API"}
 	transforms := []api.SubjectTransform{{Source: "t.b", Destination: "x.b"}, {Source: "t.c", Destination: "x.c"}}
 	for _, c := range []struct {
@@ -24,7 +24,7 @@ func TestSourcesGoOnWhereTheyWere(t *testing.T) {
 		{[]string{"S 3", "S 5"}, nil, api.StreamSource{Name: "T"}, 0},
 		{[]string{"S 9 a >", "S 5 b >"}, nil, api.StreamSource{Name: "S", FilterSubject: "b"}, 5},
 		{[]string{"S 3", "S 5 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S"}, 5},
-		{[]string{"S 90 > > a AbCdEfGh", "S 5 > > a another1"}, nil, api.StreamSource{Name: "S"}, 5}, // it was made anew
+		{[]string{"S 90 > > a AbCdEfGh", "S 5 > > a another1"}, nil, api.StreamSource{Name: "S"}, 5}, // the origin stream was recreated
 		{[]string{"S 7 t.b\ft.c x.b\fx.c t.b AbCdEfGh"}, nil, api.StreamSource{Name: "S", SubjectTransforms: transforms}, 7},
 		{[]string{"S:hub12345 7 > > a AbCdEfGh", "S 4 > > a AbCdEfGh"}, nil, api.StreamSource{Name: "S", External: external}, 7},
 		{nil, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 8},
@@ -37,7 +37,7 @@ func TestSourcesGoOnWhereTheyWere(t *testing.T) {
 			p.noteMessage(&store.Record{Seq: uint64(i) + 1, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Stream-Source: %s\r\n\r\n", h)})
 		}
 		if at := p.state(&c.source).Delivered.Stream; at != c.want {
-			t.Errorf("%q, %v: %+v goes on behind %d, want %d", c.headers, c.noted, c.source, at, c.want)
+			t.Errorf("%q, %v: %+v resumes after %d, want %d", c.headers, c.noted, c.source, at, c.want)
 		}
 	}
 }

@@ -13,22 +13,22 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore"
 )
 
-// Startup takes streams over when a server starts, before it serves any.
+// Startup migrates streams when a server starts, before it serves any.
 type Startup struct {
 	broker  *core.Broker
 	options Options
-	text    atomic.Pointer[string]              // how far it is, nil if there is nothing to do
-	left    atomic.Pointer[[]api.HealthProblem] // streams that stay where they are
+	text    atomic.Pointer[string]              // the progress, nil if there is nothing to do
+	left    atomic.Pointer[[]api.HealthProblem] // streams that were not migrated
 
-	former     sync.Once          // makes the fields below, for Consumers
-	cluster    *natsstore.Cluster // that the server belonged to
-	clusterErr error
+	openCluster sync.Once          // initializes the fields below, for Consumers
+	cluster     *natsstore.Cluster // that the server belonged to
+	clusterErr  error
 }
 
-// NewStartup makes the takeover of a server.
+// NewStartup returns the startup migration of a server.
 func NewStartup(b *core.Broker, o Options) *Startup { return &Startup{broker: b, options: o} }
 
-// Progress returns how far the work is, "" if there is none.
+// Progress describes the progress of the migration, "" if none is running.
 func (s *Startup) Progress() string {
 	if text := s.text.Load(); text != nil {
 		return *text
@@ -36,7 +36,7 @@ func (s *Startup) Progress() string {
 	return ""
 }
 
-// HealthProblems returns the streams that are not taken over, and why.
+// HealthProblems returns the streams that are not migrated, and why.
 func (s *Startup) HealthProblems() []api.HealthProblem {
 	if left := s.left.Load(); left != nil {
 		return *left
@@ -44,8 +44,8 @@ func (s *Startup) HealthProblems() []api.HealthProblem {
 	return nil
 }
 
-// Run takes over what there is and logs what stays where it is. It ends early when the
-// server stops, or stands by for another one, and reports whether it came to the end.
+// Run migrates all streams, and logs those that it cannot. It returns early when the server stops, or becomes
+// a standby for another one, and reports whether it finished.
 func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 	log, logged := s.broker.Log(), time.Time{}
 	o := s.options
@@ -92,15 +92,15 @@ func (s *Startup) Run(stop, standBy <-chan struct{}) bool {
 
 // The first pause between checks of the originals, and the bound on the pauses, which double.
 const (
-	firstLook = 15 * time.Second
-	lastLook  = time.Hour
+	firstCheck = 15 * time.Second
+	lastCheck  = time.Hour
 )
 
-// watchOriginals reports when a nats-server still writes to streams that were taken over. A server
-// on another machine, or on macOS, cannot be detected earlier.
+// watchOriginals reports when a nats-server still writes to streams that were migrated. A server on another
+// host, or on macOS, cannot be detected earlier.
 func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 	root, _ := s.options.originals()
-	for wait := firstLook; wait < lastLook && len(taken) > 0; wait *= 2 {
+	for wait := firstCheck; wait < lastCheck && len(taken) > 0; wait *= 2 {
 		select {
 		case <-stop:
 			return
@@ -120,10 +120,10 @@ func (s *Startup) watchOriginals(taken []Result, stop <-chan struct{}) {
 	}
 }
 
-// logInterval is how often the log shows how far the work is.
+// logInterval is how often progress is logged.
 const logInterval = 5 * time.Second
 
-// logResult logs what became of one stream.
+// logResult logs the result for one stream.
 func (s *Startup) logResult(r *Result) {
 	log := s.broker.Log()
 	switch {

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A nats-server that nobody saw, and that goes on writing to what was taken over, is reported
-// in the log and by monitoring. Originals that were removed are no news.
+// An undetected nats-server that keeps writing to a migrated stream is reported in the log and by monitoring.
+// Originals that were removed are not reported.
 func TestWritesToOriginalsAreReported(t *testing.T) {
 	root := original()
 	before, err := natsstore.Fingerprint(root, natsstore.Ref{Account: "A", Name: "ORDERS"})
@@ -32,20 +32,20 @@ func TestWritesToOriginalsAreReported(t *testing.T) {
 	}
 }
 
-// lockedFolder is one that another user may read only.
-type lockedFolder struct{}
+// lockedDir is a directory that only another user may read.
+type lockedDir struct{}
 
-func (lockedFolder) Open(name string) (fs.File, error) {
+func (lockedDir) Open(name string) (fs.File, error) {
 	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
 }
 
-// A nats-server's folder that midge's user may not read is named in the log and by
-// monitoring: nobody is to believe that there was nothing in it.
-func TestFolderOfAnotherUserIsReported(t *testing.T) {
+// A nats-server directory that midge's user may not read is reported in the log and by monitoring, so that
+// nobody takes it for empty.
+func TestDirectoryOfAnotherUserIsReported(t *testing.T) {
 	var log testutil.Log
 	disk := vfs.NewMem()
 	must(t, disk.MkdirAll("/data"))
-	s := NewStartup(core.New(new(group.Group), &log), Options{FS: disk, Dir: "/data", Originals: lockedFolder{}})
+	s := NewStartup(core.New(new(group.Group), &log), Options{FS: disk, Dir: "/data", Originals: lockedDir{}})
 	if !s.Run(nil, nil) {
 		t.Error("the server does not start")
 	}
@@ -55,7 +55,7 @@ func TestFolderOfAnotherUserIsReported(t *testing.T) {
 	}
 }
 
-// Errors name the whole path, also below a folder's folder.
+// Errors name the whole path, also in a subdirectory.
 func TestErrorsNameTheWholePath(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "A", "streams"), 0o700))

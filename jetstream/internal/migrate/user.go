@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// userOf names another process that uses nats-server's streams, "" if none is seen. Linux reveals
-// the processes that this one may inspect, even idle ones. Linux and Windows also know which files
-// other processes on this machine have open; macOS offers neither.
+// userOf names another process that uses nats-server's streams, "" if none is seen. Linux reveals the
+// processes that this one may inspect, even idle ones. Linux and Windows also know which files other processes
+// on this host have open; macOS offers neither.
 func userOf(dir string, root fs.FS, refs []natsstore.Ref) string {
 	if name := processWith(dir); name != "" {
 		return name
@@ -31,7 +31,7 @@ func userOf(dir string, root fs.FS, refs []natsstore.Ref) string {
 	return ""
 }
 
-// processWith names a process that has files of streams below a folder open.
+// processWith names a process that has files of streams below a directory open.
 func processWith(dir string) string {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The copy of one server gets the consumers that others had newer: it goes on where they were, and one that was
-// deleted is gone.
+// A migrated replica gets the newer consumer states of other servers: consumers continue from there, and a
+// deleted one is removed.
 func TestConsumersOfOthers(t *testing.T) {
 	root, disk := original(), vfs.NewMem()
 	position := func(n byte) []byte { return []byte{22, 2, n, n, n, n, 0, 0} }
@@ -34,7 +34,7 @@ func TestConsumersOfOthers(t *testing.T) {
 		list = append(list, NATSConsumer{Name: name, Config: []byte(`{"ack_policy":"explicit"}`), Created: time.Unix(1, 0), State: at(n)})
 	}
 	s := NewStartup(nil, Options{FS: disk, Dir: "/data", Originals: fstest.MapFS{}})
-	for range 2 { // a crash may come between this and the beginning of the stream
+	for range 2 { // a crash before the stream is bootstrapped repeats the call
 		if err := s.SetConsumers("A", ordersDir, &api.StreamConfig{Name: "ORDERS", Retention: api.LimitsRetention}, list, []string{"GONE"}); err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func TestConsumersOfOthers(t *testing.T) {
 	for name, want := range map[string]uint64{"OLDER": 30, "KEPT": 5, "SINGLE": 40} {
 		c, err := messages.Consumer(name)
 		if err != nil || c.State().AckFloor.Stream != want {
-			t.Errorf("%s goes on behind %+v, want %d: %v", name, c.State(), want, err)
+			t.Errorf("%s continues after %+v, want %d: %v", name, c.State(), want, err)
 		}
 	}
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// NATSConsumer is a consumer of a former cluster's stream, as one of its servers had it. Its copies have a
-// log of their own: the server with the newest messages of a stream may have an older position.
+// NATSConsumer is a consumer in a nats-server cluster, as one of its servers had it. A consumer has its own
+// Raft log, so the server with the newest messages of a stream may have an older position.
 type NATSConsumer struct {
 	// ID distinguishes it from earlier consumers of the same name.
 	ID     string          `json:"id"`
 	Name   string          `json:"name"`
 	Config json.RawMessage `json:"config"`
-	// Created is when it was made.
+	// Created is when it was created.
 	Created time.Time `json:"created"`
 	// State is its position as store.ConsumerState encodes it, nil if nothing was delivered.
 	State []byte `json:"state,omitempty"`
@@ -34,13 +34,13 @@ func consumerID(stream natsstore.Ref, name string, created time.Time) string {
 	return layout.Identity(stream.Account, stream.Name+" "+name, created)
 }
 
-// Consumers returns the consumers that a stream had in the former cluster, as this server had them.
+// Consumers returns the consumers that a stream had in the nats-server cluster, as this server had them.
 func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err error) {
 	root, _ := s.options.originals()
 	if root == nil {
 		return nil, errNoOriginals
 	}
-	s.former.Do(func() { s.cluster, s.clusterErr = natsstore.OpenCluster(root, s.options.keys()) })
+	s.openCluster.Do(func() { s.cluster, s.clusterErr = natsstore.OpenCluster(root, s.options.keys()) })
 	ref := natsstore.Ref{Account: account, Name: stream}
 	if s.clusterErr != nil {
 		return nil, s.clusterErr
@@ -69,7 +69,7 @@ func (s *Startup) Consumers(account, stream string) (list []NATSConsumer, err er
 
 var errNoOriginals = errors.New("the files of the nats-server are gone")
 
-// SetConsumers replaces the consumers of a copy that is not open by those in list, and removes the
+// SetConsumers replaces the consumers of a migrated replica that is not open by those in list, and removes the
 // deleted ones.
 func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deleted []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
@@ -83,7 +83,7 @@ func (s *Startup) SetConsumers(account, dir string, cfg *api.StreamConfig, list 
 		}
 		from.Consumers = append(from.Consumers, c)
 	}
-	si := &streamImport{imp: &importer{Options: s.options}, from: from, config: cfg, dir: dir, mark: copyMark{Began: time.Now()}}
+	si := &streamImport{imp: &importer{Options: s.options}, from: from, config: cfg, dir: dir, checkpoint: checkpoint{Began: time.Now()}}
 	if err := si.openStore(); err != nil {
 		return err
 	}
