@@ -9,8 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// An archive is what a snapshot is made of, as nats-server 2.15 has them: an S2 stream
-// of
+// An archive is the content of a stream snapshot, in the format of nats-server 2.15: an S2 stream of
 //
 //	NATSARC1
 //	entry ...
@@ -26,12 +25,11 @@ import (
 // A message's name is its subject. Entries without a sequence are "state.json", first,
 // and "consumers/<name>", before the messages. [jetstream-api.md 11]
 //
-// Two other forms are read as well: the archives of midge's first releases, which
-// begin with the configuration and end with the consumers, and what nats-server made
-// before 2.15, a tar archive of the stream's folder.
+// Two other forms are read as well: the archives of midge's first releases, which begin with the configuration
+// and end with the consumers, and what nats-server made before 2.15, a tar archive of the stream's directory.
 const archiveMagic = "NATSARC1"
 
-// Names of entries that are no messages.
+// Names of entries that are not messages.
 const (
 	archiveState     = "state.json"
 	archiveConsumers = "consumers/"
@@ -48,7 +46,7 @@ type archiveEntry struct {
 	header, payload []byte
 }
 
-// ErrMalformed reports bytes that are no archive.
+// ErrMalformed means that the data is not a valid archive.
 var ErrMalformed = errors.New("snapshot is malformed")
 
 // append appends the encoding of the entry.
@@ -91,8 +89,8 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	return e, nil
 }
 
-// beginsAsJSON reports whether an object begins behind the next skip bytes. No name of a consumer
-// is too long for the reader's buffer.
+// beginsAsJSON reports whether a JSON object begins after the next skip bytes. Every consumer name fits into
+// the reader's buffer.
 func beginsAsJSON(r *bufio.Reader, skip int) bool {
 	b, err := r.Peek(skip + 1)
 	return err == nil && b[skip] == '{'

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// An entry of an archive comes back as it was written; other bytes are refused
-// without memory being taken for what they promise.
+// An archive entry survives a round trip. Malformed input is refused without allocating the sizes that it
+// claims.
 func FuzzArchiveEntry(f *testing.F) {
 	one := archiveEntry{name: "a.b", time: 5, seq: 7, header: []byte("h"), payload: []byte("p")}
 	f.Add(one.append(nil))

@@ -14,18 +14,19 @@ import (
 // An archive's messages count against the storage limits, and its consumers against the limits of
 // consumers. The rest is bounded here.
 const (
-	// What is unpacked costs time, and is bounded in proportion to the bytes that the client has
-	// sent: S2 packs a megabyte of zeros into 20 bytes, but a real index into no less than a fortieth.
-	// freeUnpacked covers the largest message or consumer, which is unpacked before it is known as one.
+	// Decompression costs time, so its output is bounded in proportion to the bytes that the client has sent:
+	// S2 compresses a megabyte of zeros into 20 bytes, but a real index to no less than a fortieth.
+	// freeUnpacked covers the largest message or consumer, which is decompressed before it is recognized as
+	// one.
 	maxRatio     = 128
 	freeUnpacked = 2 * store.MaxRecordBytes
 
-	// Memory for indexes, for files of consumer state, and for pending messages that the stream does
-	// not have: bytes for every archive, and for each message that is stored.
+	// Memory for indexes, consumer state files, and pending messages that the stream does not have: a fixed
+	// allowance for each archive, and more for each stored message, in bytes.
 	freeMemory    = 16 << 20
 	messageMemory = 64
 
-	// unpackerBytes is the memory of the S2 reader: a block, packed and unpacked.
+	// unpackerBytes is the memory of the S2 reader: one block, compressed and decompressed.
 	unpackerBytes = 8 << 20
 
 	// consumerBytes is what a consumer takes beside its configuration and its state, in memory or as
@@ -44,7 +45,8 @@ var (
 		"back up the stream without its consumers, or copy it with a mirror", freeMemory>>20)
 )
 
-// budget unpacks an archive, and keeps account of what that costs. It implements natsstore.Memory.
+// budget decompresses an archive, and accounts for the time and memory that takes. It implements
+// natsstore.Memory.
 type budget struct {
 	packed   countingReader
 	unpacker *s2.Reader
@@ -52,9 +54,9 @@ type budget struct {
 
 	share     *Share
 	stored    func() uint64 // messages in the stream
-	announced uint64        // messages that are to follow the consumers, and have room
+	announced uint64        // messages that are to follow the consumers, and fit the storage limits
 
-	// The memory that the file or entry in hand takes, and that of the consumers before it.
+	// The memory that the current file or entry takes, and that of the consumers before it.
 	current, kept usage
 }
 
@@ -78,13 +80,13 @@ func (b *budget) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// noteMessage takes a message out of the account.
+// noteMessage exempts a message's bytes from the decompression limit.
 func (b *budget) noteMessage(m *store.Record) {
 	b.unpacked -= int64(store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 }
 
-// noteConsumer replaces what a consumer took while it was read by what it takes from now on. It has
-// passed the checks of a create; config is the text of its configuration.
+// noteConsumer replaces the memory reserved for reading a consumer by the memory that it keeps. The consumer
+// has passed the checks of a create request; config is the text of its configuration.
 func (b *budget) noteConsumer(config []byte, state *store.ConsumerState) error {
 	var entries int64
 	if state != nil {
@@ -123,7 +125,7 @@ func (b *budget) reserveState(n, perMessage int64) error {
 // Release implements natsstore.Memory. The share shrinks with the next reservation.
 func (b *budget) Release() { b.current = usage{} }
 
-// take adds to the memory of the file or entry in hand.
+// take adds to the memory of the current file or entry.
 func (b *budget) take(total, limited int64) error {
 	b.current.total += total
 	b.current.limited += limited

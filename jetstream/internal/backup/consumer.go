@@ -13,16 +13,15 @@ import (
 type Consumer struct {
 	Name    string
 	Created time.Time
-	// Start is the first sequence that it may deliver, 0 if a nats-server has
-	// written it; Resume is where one that delivers the last message of each subject
-	// goes on.
+	// Start is the first sequence that it may deliver, 0 if a nats-server has written the archive. Resume is
+	// where a consumer that delivers the last message of each subject continues afterwards.
 	Start, Resume uint64
 	Config        *api.ConsumerConfig
 	State         *store.ConsumerState // nil if the archive has none
 }
 
-// archivedConsumer is a consumer as an archive has it. nats-server ignores the members
-// that it does not know.
+// archivedConsumer is the JSON form of a consumer in an archive. nats-server ignores the fields that it does
+// not know.
 type archivedConsumer struct {
 	Created time.Time           `json:"created,omitzero"`
 	Start   uint64              `json:"start,omitempty"`
@@ -50,7 +49,7 @@ type archivedPending struct {
 	Timestamp int64  // nanoseconds
 }
 
-// archived returns the consumer as an archive has it.
+// archived converts the consumer to its form in an archive.
 func (c *Consumer) archived() *archivedConsumer {
 	st := c.State
 	a := &archivedConsumer{Created: c.Created, Start: c.Start, Resume: c.Resume, Config: c.Config}
@@ -72,7 +71,7 @@ func (c *Consumer) archived() *archivedConsumer {
 	return a
 }
 
-// state returns the position as the store has it.
+// state converts the position to the store's form.
 func (p *archivedPosition) state() *store.ConsumerState {
 	pending := make([]store.Pending, 0, len(p.Pending))
 	for seq, w := range p.Pending {

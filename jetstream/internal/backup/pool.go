@@ -8,7 +8,7 @@ import (
 // PoolBytes is the memory that all restores of a server may hold together.
 const PoolBytes = 1 << 30
 
-// ErrNoMemory reports that the restores of a server hold all the memory that they may.
+// ErrNoMemory means that the restores of a server have reached PoolBytes.
 var ErrNoMemory = fmt.Errorf("the restores on this server need more than %d MiB of memory together: "+
 	"retry when the others have ended, or back up the stream without its consumers", PoolBytes>>20)
 

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// MaxSeq is the highest sequence that an archive may have. A stream can begin at api.MaxSeq and go
-// on from there, and there must be room above.
+// MaxSeq is the highest sequence that an archive may have. A stream can begin at api.MaxSeq and grow from
+// there, and sequences must remain above that.
 const MaxSeq uint64 = api.MaxSeq + 1<<61
 
 // maxAnnounced is more messages than any disk holds; it keeps products of their number in range.
@@ -24,35 +24,34 @@ const maxAnnounced = 1 << 48
 // ConfigDecoder decodes the configuration of a consumer as a nats-server stores it.
 type ConfigDecoder func(text []byte, name string) (*api.ConsumerConfig, error)
 
-// Visitor is what is done with the contents of an archive. An error of a function
-// ends reading.
+// Visitor receives the contents of an archive. An error from any of its functions ends the reading.
 type Visitor struct {
-	// Tar is called first for an archive of nats-server before 2.15. Only that has messages which
-	// are not to be there.
+	// Tar is called first for an archive of nats-server before 2.15. Only that format contains deleted
+	// messages.
 	Tar func()
-	// Message gets one message after the other. The record is valid until it returns.
+	// Message is called for each message, in order. The record is valid until it returns.
 	Message func(*store.Record) error
-	// Stored returns how many messages the stream has by now.
+	// Stored returns how many messages the stream has so far.
 	Stored func() uint64
-	// Expect gets the number of messages that an archive announces, and returns an error if so many
-	// have no room.
+	// Expect is called with the number of messages that an archive announces, and returns an error if they
+	// cannot fit.
 	Expect func(messages uint64) error
-	// Deleted gets the sequence of a message that is not to be there.
+	// Deleted is called with the sequence of a message that must be removed.
 	Deleted func(seq uint64) error
-	// Index is called behind the messages where the archive has an index of them:
-	// those that are not live are not to be there.
+	// Index is called after the messages if the archive has an index of them: those that are not live must be
+	// removed.
 	Index func(live func(seq uint64, time int64) bool) error
-	// Consumer gets the consumers, which may come before the messages. It has to refuse those that
-	// exceed the limits of consumers.
+	// Consumer is called for each consumer, possibly before the messages. It must refuse those that exceed the
+	// consumer limits.
 	Consumer func(*Consumer) error
 	// Config decodes their configurations.
 	Config ConfigDecoder
-	// Note is called with what of the archive is damaged or left out.
+	// Note is called with a description of what is damaged or left out.
 	Note func(text string)
 }
 
-// Read reads an archive of whichever form up to the end of r, and returns the last
-// sequence that the stream had. It takes its memory, and that of the consumers, from share.
+// Read reads an archive of any format to its end, and returns the last sequence that the stream had. It takes
+// its memory, and that of the consumers, from share.
 func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	rd := &reader{Visitor: v, budget: newBudget(from, share, v.Stored)}
 	if err := share.Resize(unpackerBytes); err != nil {
@@ -71,11 +70,11 @@ func Read(from io.Reader, share *Share, v *Visitor) (last uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	_, err = io.Copy(io.Discard, r) // up to the last chunk, which is answered
+	_, err = io.Copy(io.Discard, r) // up to the last chunk, which gets the response
 	return rd.last, err
 }
 
-// reader is what is known while an archive is read.
+// reader is the state of reading an archive.
 type reader struct {
 	*Visitor
 	budget *budget
@@ -128,7 +127,7 @@ func (rd *reader) readEntries(r *bufio.Reader) error {
 	}
 }
 
-// readState reads what the stream must know besides its messages.
+// readState reads the stream's last sequence and message count.
 func (rd *reader) readState(text []byte) error {
 	var st struct {
 		LastSeq  uint64 `json:"last_seq"`
@@ -154,7 +153,7 @@ func (rd *reader) readConsumer(name string, text []byte, first bool) error {
 	}
 	var c *Consumer
 	var err error
-	config := text // the first format does not tell it from the state
+	config := text // the first format does not separate it from the state
 	if first {
 		c, err = readFirst(text)
 	} else {

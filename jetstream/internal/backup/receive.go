@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// receiveWait is how long the client may be silent.
-const receiveWait = 5 * time.Second
+// receiveTimeout is how long the client may be silent.
+const receiveTimeout = 5 * time.Second
 
 // maxWaiting is how many chunks may wait.
 const maxWaiting = 16
@@ -21,7 +21,7 @@ var (
 	errSilent  = errors.New("restore timed out")
 	errNoReply = errors.New("a chunk without a reply subject")
 
-	// ErrStopped reports that the server stops before the archive is complete.
+	// ErrStopped means that the server stopped before the archive was complete.
 	ErrStopped = errors.New("server shutdown")
 )
 
@@ -39,11 +39,11 @@ type Receiver struct {
 	quit    <-chan struct{}
 	chunks  chan chunk
 
-	// Publisher sends the answers; set it before the first Read.
+	// Publisher sends the responses; set it before the first Read.
 	Publisher  *core.Publisher
-	rest       []byte // of the chunk in hand
+	rest       []byte // unread part of the current chunk
 	bytes      int64
-	end        []byte // reply subject of the end
+	end        []byte // reply subject of the last chunk
 	unfinished bool   // the restore has failed, and the client has more to send
 }
 
@@ -56,7 +56,7 @@ func NewReceiver(acc *core.Account, stream string, quit <-chan struct{}) (rc *Re
 		case rc.chunks <- chunk{bytes.Clone(m.Reply), bytes.Clone(m.Payload())}:
 			return true
 		default:
-			return false // nobody may send more without an answer
+			return false // a client must wait for a response before it sends more
 		}
 	})
 	return rc, err
@@ -68,8 +68,7 @@ func (rc *Receiver) Subject() string { return rc.subject }
 // Bytes returns how many bytes have arrived.
 func (rc *Receiver) Bytes() int64 { return rc.bytes }
 
-// Read implements io.Reader over the chunks: each is answered when it is used
-// up.
+// Read implements io.Reader over the chunks. It acknowledges each chunk when it starts to read it.
 func (rc *Receiver) Read(b []byte) (int, error) {
 	select {
 	case <-rc.quit: // one chunk can unpack to gigabytes
@@ -103,7 +102,7 @@ func (rc *Receiver) Read(b []byte) (int, error) {
 // Answer and then RefuseRest.
 func (rc *Receiver) Close(failed bool) {
 	if failed && len(rc.end) == 0 {
-		c, _ := rc.next() // without one there is nobody to answer
+		c, _ := rc.next() // without one there is nobody to respond to
 		rc.end, rc.unfinished = c.reply, len(c.data) > 0
 	}
 	if !rc.unfinished {
@@ -111,8 +110,8 @@ func (rc *Receiver) Close(failed bool) {
 	}
 }
 
-// RefuseRest repeats the error to a client that goes on sending, up to its last chunk: some clients
-// look only at the response to that.
+// RefuseRest repeats the error to a client that keeps sending, up to its last chunk: some clients look only at
+// the response to that.
 func (rc *Receiver) RefuseRest(body []byte) {
 	for rc.unfinished {
 		rc.end = nil
@@ -124,7 +123,7 @@ func (rc *Receiver) RefuseRest(body []byte) {
 
 // next waits for the client's next chunk.
 func (rc *Receiver) next() (chunk, error) {
-	timeout := time.NewTimer(receiveWait)
+	timeout := time.NewTimer(receiveTimeout)
 	defer timeout.Stop()
 	select {
 	case c := <-rc.chunks:
@@ -136,7 +135,7 @@ func (rc *Receiver) next() (chunk, error) {
 	}
 }
 
-// Answer sends the result to everybody who waits for an answer. at is the position of the restored
+// Answer sends the result to every reply subject that waits for a response. at is the position of the restored
 // stream, zero for none.
 func (rc *Receiver) Answer(at core.Position, body []byte) {
 	for reply := rc.end; len(reply) > 0; reply = rc.nextReply() {

@@ -11,16 +11,16 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// How an archive is cut and sent. [jetstream-api.md 11]
+// Chunk sizes, window sizes and timeouts for sending an archive.
 const (
 	defaultChunkBytes  = 128 << 10
 	minChunkBytes      = 1 << 10
 	maxChunkBytes      = 1 << 20
 	defaultWindowBytes = 8 << 20
 	maxWindowBytes     = 32 << 20
-	interestWait       = 2 * time.Second
-	inboxWait          = 250 * time.Millisecond
-	chunkAckWait       = 5 * time.Second
+	interestTimeout    = 2 * time.Second
+	inboxTimeout       = 250 * time.Millisecond
+	chunkAckTimeout    = 5 * time.Second
 )
 
 var (
@@ -37,17 +37,16 @@ type Sender struct {
 	to     []byte
 	quit   <-chan struct{}
 	window int           // chunks that may wait for an acknowledgement
-	acks   chan struct{} // one for each that came
+	acks   chan struct{} // one for each acknowledgement received
 
 	account   *core.Account
 	publisher *core.Publisher
-	buf       []byte // the chunk in hand; its capacity is a chunk's size
+	buf       []byte // the current chunk; its capacity is a chunk's size
 	open      int    // chunks that are not acknowledged
 	sent      int    // full chunks
 }
 
-// NewSender returns a sender for what a client has asked for. It stops when quit is
-// closed.
+// NewSender returns a sender for a client's snapshot request. It stops when quit is closed.
 func NewSender(stream string, q *api.SnapshotRequest, quit <-chan struct{}) *Sender {
 	chunk := clamp(q.ChunkSize, defaultChunkBytes, minChunkBytes, maxChunkBytes)
 	return &Sender{
@@ -65,8 +64,8 @@ func clamp(v, def, low, high int) int {
 	return min(max(v, low), high)
 }
 
-// Send waits for the client to listen, has write write the archive to the sender, and
-// sends the end, which says how it went.
+// Send waits for the client to subscribe, calls write to write the archive to the sender, and sends the final
+// message with the status.
 func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error) error {
 	sn.publisher, sn.account = p, acc
 	sub, err := acc.Handle("$JS.SNAPSHOT.ACK."+sn.stream+"."+sn.id+".*.*", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
@@ -90,7 +89,7 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error)
 	return err
 }
 
-// status returns the header block of the end.
+// status returns the header block of the final message.
 func (sn *Sender) status(err error) []byte {
 	switch {
 	case errors.Is(err, errNoInterest) || errors.Is(err, errNoFlow):
@@ -103,13 +102,13 @@ func (sn *Sender) status(err error) []byte {
 	return nil
 }
 
-// waitForInterest waits until the client has subscribed. Its inboxes may all be below a
-// wildcard that it listens to already, while it subscribes to this one only when it has
-// the answer: such interest counts after a moment.
+// waitForInterest waits until the client has subscribed. A wildcard subscription for all its inboxes may
+// already match, although the client subscribes to this inbox only when it has the response: such interest
+// counts only after inboxTimeout.
 func (sn *Sender) waitForInterest() error {
-	inbox := time.NewTimer(inboxWait)
+	inbox := time.NewTimer(inboxTimeout)
 	defer inbox.Stop()
-	deadline := time.NewTimer(interestWait)
+	deadline := time.NewTimer(interestTimeout)
 	defer deadline.Stop()
 	again := time.NewTicker(2 * time.Millisecond)
 	defer again.Stop()
@@ -127,7 +126,7 @@ func (sn *Sender) waitForInterest() error {
 	return nil
 }
 
-// subscribed reports whether somebody listens to just the subject of the chunks.
+// subscribed reports whether there is a subscription to exactly the subject of the chunks.
 func (sn *Sender) subscribed() bool {
 	for _, sub := range sn.account.Index().Match(sn.to).Plain {
 		if sub.Subject() == string(sn.to) {
@@ -137,13 +136,13 @@ func (sn *Sender) subscribed() bool {
 	return false
 }
 
-// Write implements io.Writer: it cuts chunks and waits for the client.
+// Write implements io.Writer: it splits the data into chunks, and waits while the window is full.
 func (sn *Sender) Write(b []byte) (int, error) {
 	n := len(b)
 	for len(b) > 0 {
-		room := min(cap(sn.buf)-len(sn.buf), len(b))
-		sn.buf = append(sn.buf, b[:room]...)
-		b = b[room:]
+		size := min(cap(sn.buf)-len(sn.buf), len(b))
+		sn.buf = append(sn.buf, b[:size]...)
+		b = b[size:]
 		if len(sn.buf) == cap(sn.buf) {
 			if err := sn.sendChunk(); err != nil {
 				return 0, err
@@ -153,9 +152,9 @@ func (sn *Sender) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// sendChunk sends a full chunk when there is room in the window.
+// sendChunk sends a full chunk when there is space in the window.
 func (sn *Sender) sendChunk() error {
-	timeout := time.NewTimer(chunkAckWait)
+	timeout := time.NewTimer(chunkAckTimeout)
 	defer timeout.Stop()
 	for sn.open >= sn.window {
 		select {

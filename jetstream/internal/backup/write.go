@@ -12,17 +12,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Contents are what an archive is made of.
+// Contents is the input of Write.
 type Contents struct {
 	// Shown is the stream's state as users see it.
 	Shown *api.StreamState
-	// State is the store's at the same moment: messages behind it are left out.
+	// State is the store's at the same moment: messages after it are left out.
 	State     store.State
 	Consumers []Consumer
 	Messages  store.Stream
 }
 
-// Write writes an archive of a stream, which may go on meanwhile.
+// Write writes an archive of a stream, which may keep changing meanwhile.
 func Write(to io.Writer, c *Contents) error {
 	w := s2.NewWriter(to, s2.WriterConcurrency(1))
 	if _, err := w.Write([]byte(archiveMagic)); err != nil {
