@@ -22,16 +22,16 @@ import (
 // ErrBackup means that a backup is malformed, or was not finished.
 var ErrBackup = errors.New("the backup is malformed")
 
-// BackupVisitor takes what is in a backup, in the order of it.
+// BackupVisitor receives the contents of a backup, in the order of the archive.
 type BackupVisitor struct {
-	// Messages come before anything that says which of them are dead.
+	// Messages come before any index or tombstone that marks them as deleted.
 	Visitor
-	// Index is called behind the messages: live reports whether one that is at or
-	// before the last sequence and time of the index is not dead.
+	// Index is called after the messages. live reports whether a message is not deleted; the index decides for
+	// those up to its last sequence and time.
 	Index func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer.
 	Consumer func(*Consumer) error
-	// Memory is asked before memory is taken.
+	// Memory is called before memory is allocated.
 	Memory Memory
 }
 
@@ -39,7 +39,7 @@ type BackupVisitor struct {
 type Memory interface {
 	// Reserve is for an index, or the file with a consumer's state.
 	Reserve(bytes int) error
-	// ReserveBuffer is for what has a fixed limit of its own.
+	// ReserveBuffer is for data that has a fixed size limit of its own.
 	ReserveBuffer(bytes int) error
 	// ReservePending is for the pending, or the redelivered, messages of one consumer.
 	ReservePending(bytes int) error
@@ -53,8 +53,8 @@ const (
 	maxStreamConfigBytes   = 8 << 20
 )
 
-// ReadTar reads a backup of nats-server 2.9 to 2.14: a tar archive of a stream's
-// folder, neither encrypted nor compressed. It returns the notes about damage.
+// ReadTar reads a backup of nats-server 2.9 to 2.14: a tar archive of a stream's directory, neither encrypted
+// nor compressed. It returns the notes about damage.
 func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	b := tarReader{v: v, archive: tar.NewReader(r)}
 	b.stream.msgs = msgsDir
@@ -90,11 +90,11 @@ func isSparse(h *tar.Header) bool {
 	return false
 }
 
-// tarReader is what is known of a backup that is being read.
+// tarReader is the state of reading a backup.
 type tarReader struct {
 	v       *BackupVisitor
 	archive *tar.Reader
-	size    int64  // of the present file
+	size    int64  // of the current file
 	piece   []byte // of a block; the memory is reused
 	stream  Stream // without files
 	old     *index // of the block that comes next
@@ -102,14 +102,14 @@ type tarReader struct {
 	last     uint64
 	lastTime int64
 	blocks   int
-	noMemory error // why an index was given up
+	noMemory error // the reservation error that ended the parsing of an index
 
-	// The consumer whose files are being read, and its state if that has come.
+	// The consumer whose files are being read, and its state file if that has been read.
 	pending *Consumer
 	state   []byte
 }
 
-// read reads the present file, which has to begin with the byte first and to have at most limit bytes.
+// read reads the current file, which has to begin with the byte first and to have at most limit bytes.
 func (b *tarReader) read(name string, first byte, limit int64, reserve reserver) ([]byte, error) {
 	var head [1]byte
 	if _, err := io.ReadFull(b.archive, head[:]); err != nil {
@@ -138,7 +138,7 @@ func (b *tarReader) reserveIndex(bytes int) error {
 	return b.noMemory
 }
 
-// release ends the reservations for a file that is done with. What is still held stays reserved.
+// release ends the reservations for a finished file. The buffer that is still held stays reserved.
 func (b *tarReader) release() error {
 	b.v.Memory.Release()
 	return b.v.Memory.ReserveBuffer(cap(b.piece))
@@ -147,7 +147,7 @@ func (b *tarReader) release() error {
 func (b *tarReader) file(name string) error {
 	dir, base := path.Split(name)
 	ofConsumer := strings.HasPrefix(dir, consumersDir+"/")
-	if b.pending != nil && (!ofConsumer || path.Base(dir) != b.pending.Name) { // its files come together
+	if b.pending != nil && (!ofConsumer || path.Base(dir) != b.pending.Name) { // a consumer's files are adjacent
 		if err := b.endConsumer(); err != nil {
 			return err
 		}
@@ -167,10 +167,10 @@ func (b *tarReader) file(name string) error {
 	case ofConsumer && (base == metaFile || base == stateFile):
 		return b.consumerFile(name)
 	}
-	return nil // checksums of what has its own
+	return nil // checksum files of data that has its own checksums
 }
 
-// config finds the stream's name, which checksums are made with.
+// config reads the stream's name, which is the key of the checksums.
 func (b *tarReader) config() error {
 	text, err := b.read(metaFile, '{', maxStreamConfigBytes, b.v.Memory.ReserveBuffer)
 	if err != nil {
@@ -188,7 +188,7 @@ func (b *tarReader) block(file string) error {
 	name, suffix, _ := strings.Cut(file, ".")
 	number, err := strconv.ParseUint(name, 10, 64)
 	if err != nil || suffix != "blk" && suffix != "idx" {
-		return nil // an index that can be done without
+		return nil // an index that is not needed
 	}
 	if b.size > maxBlock {
 		return fmt.Errorf("%w: %.255s: %w", ErrBackup, file, errTooLarge)
@@ -224,7 +224,7 @@ func (b *tarReader) block(file string) error {
 // releases before 2.9 are larger than this.
 const pieceBytes = 17 << 20
 
-// eachPiece passes the present block to visit, in pieces that end where a record ends.
+// eachPiece passes the current block to visit, in pieces that end where a record ends.
 func (b *tarReader) eachPiece(visit func([]byte) error) error {
 	b.piece = b.piece[:0]
 	for left, want := int(b.size), pieceBytes; ; {
@@ -254,8 +254,8 @@ func isCompressed(block []byte) bool {
 	return bytes.HasPrefix(block, []byte{'c', 'm', 'p', s2Algorithm})
 }
 
-// wholeRecords returns where the record begins that is cut off at the end of b, and its length if
-// that is known. Behind a damaged length no record can be told, and all of b counts as whole.
+// wholeRecords returns the offset of the record that is cut off at the end of b, and its length if that is
+// known. After a damaged length no record boundary is known, and all of b counts as whole.
 func wholeRecords(b []byte) (end, next int) {
 	for len(b)-end >= minRecord {
 		n := int(binary.LittleEndian.Uint32(b[end:]) &^ headerBit)
@@ -306,7 +306,7 @@ func (b *tarReader) index() error {
 func (b *tarReader) consumerFile(name string) (err error) {
 	if b.pending == nil {
 		b.piece = nil                                                         // the messages come first
-		b.pending = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))} // not with all of the path
+		b.pending = &Consumer{Name: strings.Clone(path.Base(path.Dir(name)))} // do not retain the whole path
 	}
 	if path.Base(name) == metaFile {
 		b.pending.Config, err = b.read(name, '{', MaxConsumerConfigBytes, b.v.Memory.ReserveBuffer)

@@ -25,24 +25,24 @@ const (
 	rollupHeader      = "Nats-Rollup"
 )
 
-// batchRest is what is missing of an atomic batch that the server was storing when it
-// died. The client had committed it, so all of it is in a store of its own, staged:
+// batchRest is the missing part of an atomic batch that the server was storing when it died. The client had
+// committed it, so all of it is staged in a store of its own:
 //
-//	batches/<id>/   meta.inf, msgs/1.blk, …; its name is that of the folder
+//	batches/<id>/   meta.inf, msgs/1.blk, …; its name is that of the directory
 type batchRest struct {
 	staged *Stream
 	total  uint64 // messages of the batch
 
-	// The last message of the batch that the stream has: its place in the batch, its
-	// sequence, and its time, which the others get.
+	// The last message of the batch that the stream has: its position in the batch, its sequence, and its
+	// time, which the others share.
 	have, seq uint64
 	time      int64
 
-	// before is what the stream has on the subjects that the rest counts on or rolls up.
+	// before has the stream's messages on the subjects that the rest increments or rolls up.
 	before map[string][]earlier
 }
 
-// earlier is a message that a batch changes, or continues.
+// earlier is a message that a batch rolls up or increments.
 type earlier struct {
 	seq   uint64
 	value *big.Int // of a counter
@@ -51,10 +51,10 @@ type earlier struct {
 // errFound ends a search.
 var errFound = errors.New("found")
 
-// findBatchRest looks whether the newest message belongs to a batch that is not whole.
+// findBatchRest checks whether the newest message belongs to an incompletely stored batch.
 func (s *Stream) findBatchRest() error {
-	folders, err := fs.ReadDir(s.dir, batchesDir)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(folders) == 0 || s.exact {
+	subdirs, err := fs.ReadDir(s.dir, batchesDir)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(subdirs) == 0 || s.exact {
 		return nil
 	}
 	if err != nil {
@@ -64,12 +64,12 @@ func (s *Stream) findBatchRest() error {
 	if err != nil || id == "" {
 		return err
 	}
-	for _, f := range folders {
+	for _, f := range subdirs {
 		dir, err := fs.Sub(s.dir, path.Join(batchesDir, f.Name()))
 		if err != nil {
 			return err
 		}
-		staged, err := openFolder(dir, Ref{s.Account, f.Name()}, s.keys)
+		staged, err := openDir(dir, Ref{s.Account, f.Name()}, s.keys)
 		if err != nil {
 			s.note("%s: %v", path.Join(batchesDir, f.Name()), err)
 			continue
@@ -88,12 +88,11 @@ func (s *Stream) findBatchRest() error {
 	return nil
 }
 
-// lastOfBatch finds the newest message, and the name of its batch if that goes on
-// behind it.
+// lastOfBatch finds the newest message, and the ID of its batch if the batch continues after it.
 func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
 	r = new(batchRest)
 	for i := len(s.blocks) - 1; i >= 0 && r.seq == 0 && err == nil; i-- {
-		newest := uint64(0) // also of what was deleted
+		newest := uint64(0) // including deleted messages
 		err = s.scanBlock(s.blocks[i], func(m *store.Record) {
 			r.seq, r.time, newest = m.Seq, m.Time, m.Seq
 			id = string(protocol.HeaderValue(m.Header, batchIDHeader))
@@ -109,7 +108,7 @@ func (s *Stream) lastOfBatch() (r *batchRest, id string, err error) {
 	return r, id, err
 }
 
-// scanBlock goes through all records of a block, dead or not.
+// scanBlock visits all records of a block, deleted or not.
 func (s *Stream) scanBlock(number uint64, message func(*store.Record), other func(seq uint64, time int64)) error {
 	raw, err := s.rawBlock(number)
 	if err != nil {
@@ -161,8 +160,8 @@ func (r *batchRest) each(fn func(m *store.Record, place uint64) error, block fun
 	})
 }
 
-// prepare finds out how long the batch is, and what the stream has of the subjects that
-// the rest counts on or rolls up.
+// prepare finds the length of the batch, and the stream's messages on the subjects that the rest increments or
+// rolls up.
 func (r *batchRest) prepare(s *Stream) error {
 	r.before = make(map[string][]earlier)
 	err := r.each(func(m *store.Record, place uint64) error {
@@ -213,8 +212,7 @@ func counterValue(payload []byte) *big.Int {
 	return new(big.Int)
 }
 
-// visit passes the rest of the batch to v as if it had been stored, beginning with a
-// staged block.
+// visit passes the rest of the batch to v as if it had been stored, beginning with staged block number skip.
 func (r *batchRest) visit(skip int, v *Visitor, block func(done int, last uint64) error) error {
 	before, last, done := maps.Clone(r.before), r.seq, 0
 	return r.each(func(m *store.Record, place uint64) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 )
 
-// batchHeader returns that of a message in a batch; more are further lines.
+// batchHeader returns the header of a message in a batch; more are further lines.
 func batchHeader(id string, place int, more string) string {
 	return fmt.Sprintf("NATS/1.0\r\nNats-Batch-Id: %s\r\nNats-Batch-Sequence: %d\r\n%s\r\n", id, place, more)
 }
@@ -47,9 +47,8 @@ func halfBatch(last string) fstest.MapFS {
 	return root
 }
 
-// A committed batch of which the server had stored a part is whole, as if it had lived on,
-// wherever the reading goes on after a stop. Without that part it is as if nobody had
-// sent the batch.
+// A committed batch that the server had partly stored is completed, as if the server had survived, wherever
+// reading resumes after a stop. If no part was stored, the batch is ignored.
 func TestBatchIsWholeOrNotThere(t *testing.T) {
 	s, err := OpenStream(halfBatch(""), Ref{"A", "S"}, nil)
 	if err != nil {
@@ -81,7 +80,7 @@ func TestBatchIsWholeOrNotThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all, last := readAll(t, s); len(all) != 4 || last != 4 {
-		t.Errorf("behind a batch that is whole there is %v", all)
+		t.Errorf("after a complete batch there is %v", all)
 	}
 }
 

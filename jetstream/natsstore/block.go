@@ -20,8 +20,8 @@ const (
 	maxPlain = 48 << 20
 )
 
-// A compressed block is "cmp", the algorithm, a size that is not always right, an S2
-// stream, and the last 8 bytes of the block as they were.
+// A compressed block is "cmp", the algorithm, a size that is not always right, an S2 stream, and the last 8
+// bytes of the block uncompressed.
 const (
 	compressedMagic = "cmp"
 	s2Algorithm     = 1
@@ -72,9 +72,8 @@ const (
 	maxChunk        = 4 << 20
 )
 
-// unframe decompresses an S2 stream chunk by chunk, so that a damaged one costs
-// nothing but itself: some releases have overwritten parts of their own files. What
-// it makes of damage is found out by the records' checksums.
+// unframe decompresses an S2 stream chunk by chunk, so that a damaged chunk loses only its own data: some
+// releases have overwritten parts of their own files. The records' checksums detect any garbage that results.
 func unframe(b []byte) (plain []byte, damaged bool) {
 	var chunk []byte
 	for len(b) >= chunkHead {
@@ -116,7 +115,7 @@ func unframe(b []byte) (plain []byte, damaged bool) {
 	return plain, damaged || len(b) > 0
 }
 
-// visitor takes what is in a block. An error ends the reading.
+// visitor receives the records of a block. An error ends the reading.
 type visitor struct {
 	message   func(*store.Record) error
 	tombstone func(seq uint64, time int64)
@@ -124,12 +123,12 @@ type visitor struct {
 	damage    func(offset, bytes int)
 }
 
-// searchBudget bounds how many bytes are hashed in search of the next sound record,
-// as a multiple of the block's size: a hostile block gives up early.
+// searchBudget bounds how many bytes are hashed in search of the next intact record, as a multiple of the
+// block's size: a hostile block gives up early.
 const searchBudget = 8
 
-// visit goes through the records of a block. A record whose sequence is not above
-// the highest one before it is dead.
+// visit visits the records of a block. It skips a message whose sequence is not above the highest one before
+// it.
 func (v *visitor) visit(stream string, number uint64, plain []byte) error {
 	sum := sumOf(fmt.Sprintf("%s-%d", stream, number))
 	budget := searchBudget * (len(plain) + 1)
@@ -171,7 +170,7 @@ func (v *visitor) visit(stream string, number uint64, plain []byte) error {
 	return nil
 }
 
-// endsWith reports whether the last checksum of a block is the one that an index knows.
+// endsWith reports whether a block ends with the checksum that an index has recorded.
 func endsWith(block, sum []byte) bool {
 	return len(block) >= sumBytes && bytes.Equal(block[len(block)-sumBytes:], sum)
 }

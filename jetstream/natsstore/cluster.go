@@ -14,35 +14,35 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Cluster is what a server has noted of the cluster that it belonged to.
+// Cluster is a server's state of the meta group of the cluster that it belonged to.
 type Cluster struct {
-	// Term and Index are those of the newest change of its list of streams: of two servers the one
-	// with the higher term has the newer list, and within a term that with the higher index.
+	// Term and Index are those of the newest entry of the meta log. Of two servers the one with the higher
+	// term has the newer state, and within a term the one with the higher index.
 	Term, Index uint64
-	// Servers is how many keep the list.
+	// Servers is the size of the meta group.
 	Servers int
-	// Streams are those in the list.
+	// Streams are the stream assignments.
 	Streams map[Ref]*Assignment
 
 	groups fs.FS
 	keys   Keys
 }
 
-// Assignment is a stream in the list.
+// Assignment is a stream assignment in the meta group, with its consumers.
 type Assignment struct {
 	Listed
 	Consumers map[string]Listed // by name
 }
 
-// Listed is what the list says of a stream or consumer.
+// Listed is what the meta group records of a stream or consumer.
 type Listed struct {
-	// Created is the same on all servers. Old ones note another time beside each copy.
+	// Created is the same on all servers. Old releases store a different time with each replica.
 	Created time.Time
-	group   string // of its copies
+	group   string // name of its Raft group
 }
 
-// assigned is how the list has a stream or a consumer.
-type assigned struct {
+// metaEntry has the fields common to stream and consumer entries of nats-server's meta group.
+type metaEntry struct {
 	Created time.Time `json:"created"`
 	Group   struct {
 		Name string `json:"name"`
@@ -53,23 +53,23 @@ type assigned struct {
 	} `json:"client"`
 }
 
-// streamAssignment is how the list has a stream.
+// streamAssignment is a stream entry of the meta group.
 type streamAssignment struct {
-	assigned
+	metaEntry
 	Stream struct {
 		Name string `json:"name"`
 	} `json:"stream"`
 	Consumers []consumerAssignment // only in a snapshot
 }
 
-// consumerAssignment is how the list has a consumer.
+// consumerAssignment is a consumer entry of the meta group.
 type consumerAssignment struct {
-	assigned
+	metaEntry
 	Name   string `json:"name"`
 	Stream string `json:"stream"`
 }
 
-// What a change of the list does. The others are about consumers.
+// Operations in the meta log. The others concern consumers.
 const (
 	streamAssigned   = 0
 	consumerAssigned = 1
@@ -78,8 +78,8 @@ const (
 	streamUpdated    = 11
 )
 
-// OpenCluster reads what a server has noted of its cluster, nil if it belonged to none. If there is an
-// error as well, the list is not known.
+// OpenCluster reads a server's state of its cluster, nil if it belonged to none. If it returns both a Cluster
+// and an error, the assignments are unknown.
 func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 	accounts, err := fs.ReadDir(root, ".")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -90,7 +90,7 @@ func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 	}
 	for _, a := range accounts {
 		dir := path.Join(a.Name(), groupsDir)
-		if _, err := fs.Stat(root, path.Join(dir, listGroup)); err != nil {
+		if _, err := fs.Stat(root, path.Join(dir, metaGroup)); err != nil {
 			continue // it is another account
 		}
 		groups, err := fs.Sub(root, dir)
@@ -98,7 +98,7 @@ func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 			return nil, err
 		}
 		c := &Cluster{Streams: make(map[Ref]*Assignment), groups: groups, keys: keys}
-		if err := c.readList(); err != nil {
+		if err := c.readAssignments(); err != nil {
 			clear(c.Streams)
 			return c, fmt.Errorf("the list of the cluster's streams: %w", err)
 		}
@@ -107,9 +107,9 @@ func OpenCluster(root fs.FS, keys Keys) (*Cluster, error) {
 	return nil, nil
 }
 
-// readList reads the list of streams: the snapshot, and what has changed since.
-func (c *Cluster) readList() error {
-	g, err := openGroup(c.groups, listGroup, c.keys)
+// readAssignments reads the meta group's snapshot, and applies the log entries after it.
+func (c *Cluster) readAssignments() error {
+	g, err := openGroup(c.groups, metaGroup, c.keys)
 	if err != nil {
 		return err
 	}
@@ -126,23 +126,23 @@ func (c *Cluster) readList() error {
 			c.noteStream(&list[i])
 		}
 	}
-	if err := g.each(c.changeList); err != nil {
+	if err := g.each(c.applyEntry); err != nil {
 		return err
 	}
 	c.Term, c.Index, c.Servers = g.term, g.index, c.countServers()
 	return nil
 }
 
-// changeList does what an entry in the list's log says.
-func (c *Cluster) changeList(work []byte) error {
-	text := json.NewDecoder(bytes.NewReader(work[1:]))
-	switch work[0] {
+// applyEntry applies an entry of the meta log.
+func (c *Cluster) applyEntry(entry []byte) error {
+	text := json.NewDecoder(bytes.NewReader(entry[1:]))
+	switch entry[0] {
 	case streamAssigned, streamUpdated, streamRemoved:
 		var a streamAssignment
 		if err := text.Decode(&a); err != nil {
 			return err
 		}
-		if work[0] == streamRemoved {
+		if entry[0] == streamRemoved {
 			delete(c.Streams, a.of(a.Stream.Name))
 			return nil
 		}
@@ -152,7 +152,7 @@ func (c *Cluster) changeList(work []byte) error {
 		if err := text.Decode(&a); err != nil {
 			return err
 		}
-		if s := c.Streams[a.of(a.Stream)]; s != nil && work[0] == consumerRemoved {
+		if s := c.Streams[a.of(a.Stream)]; s != nil && entry[0] == consumerRemoved {
 			delete(s.Consumers, a.Name)
 		} else if s != nil {
 			s.Consumers[a.Name] = a.listed()
@@ -161,7 +161,7 @@ func (c *Cluster) changeList(work []byte) error {
 	return nil
 }
 
-// noteStream notes a stream that was made or changed.
+// noteStream records a stream that was created or updated.
 func (c *Cluster) noteStream(a *streamAssignment) {
 	ref := a.of(a.Stream.Name)
 	s := c.Streams[ref]
@@ -175,25 +175,25 @@ func (c *Cluster) noteStream(a *streamAssignment) {
 	}
 }
 
-func (a *assigned) listed() Listed { return Listed{a.Created, a.Group.Name} }
+func (a *metaEntry) listed() Listed { return Listed{a.Created, a.Group.Name} }
 
-// of returns the stream with a name in the account that the assignment is about.
-func (a *assigned) of(stream string) Ref {
+// of returns the Ref of a stream in the entry's account.
+func (a *metaEntry) of(stream string) Ref {
 	return Ref{cmp.Or(a.Client.Service, a.Client.Account), stream}
 }
 
-// peersFile says who belongs to a group: how many there are to be 4, how many are named 4, ...
+// peersFile lists the members of a group: expected size (4 bytes), number of names (4 bytes), ...
 const peersFile = "peers.idx"
 
 func (c *Cluster) countServers() int {
-	b, err := readFile(c.groups, path.Join(listGroup, peersFile), maxMeta)
+	b, err := readFile(c.groups, path.Join(metaGroup, peersFile), maxMeta)
 	if err != nil || len(b) < 4 {
 		return 0
 	}
 	return int(min(binary.LittleEndian.Uint32(b), 1<<16))
 }
 
-// decode decompresses a block in the form of S2.
+// decode decompresses an S2 block.
 func decode(b []byte) ([]byte, error) {
 	if n, err := s2.DecodedLen(b); err != nil || n > maxMeta {
 		return nil, errTooLarge

@@ -10,20 +10,20 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// What the log of a stream's copies has behind the newest message is found: not what is in the stream
-// already, and no message twice that its publisher has sent twice. The list of streams knows which were
+// The entries of a stream's Raft log that follow its newest message are found, without those that the stream
+// already has, and without duplicates from a publisher's retry. The meta group shows which streams were
 // deleted.
 func TestClusterIsRead(t *testing.T) {
 	root := fstest.MapFS{}
 	samples.AddStream(root, "A", "S", `{"name":"S"}`, samples.AppendRecord(samples.AppendRecord(nil, "S-1", 1, 11, "s", "", "one"), "S-1", 2, 12, "s", "", "two"))
 	var list, log []byte
 	assigned := `{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`
-	for i, work := range []string{"\x00" + fmt.Sprintf(assigned, "S"), "\x00" + fmt.Sprintf(assigned, "GONE"), "\x01" + `{"stream":"S"}`, "\x02" + fmt.Sprintf(assigned, "GONE")} {
-		list = samples.AppendWork(list, listGroup, uint64(i+1), work)
+	for i, entry := range []string{"\x00" + fmt.Sprintf(assigned, "S"), "\x00" + fmt.Sprintf(assigned, "GONE"), "\x01" + `{"stream":"S"}`, "\x02" + fmt.Sprintf(assigned, "GONE")} {
+		list = samples.AppendWork(list, metaGroup, uint64(i+1), entry)
 	}
 	id := "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n"
-	for i, work := range []string{samples.StoreWork(0, 11, "s", "", "one"), samples.StoreWork(1, 12, "s", "", "two"), samples.StoreWork(2, 13, "s", id, "three"), samples.StoreWork(3, 14, "s", id, "three"), samples.StoreWork(4, 15, "s", "", "four")} {
-		log = samples.AppendWork(log, "G", uint64(i+1), work)
+	for i, entry := range []string{samples.StoreWork(0, 11, "s", "", "one"), samples.StoreWork(1, 12, "s", "", "two"), samples.StoreWork(2, 13, "s", id, "three"), samples.StoreWork(3, 14, "s", id, "three"), samples.StoreWork(4, 15, "s", "", "four")} {
+		log = samples.AppendWork(log, "G", uint64(i+1), entry)
 	}
 	root["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: list}
 	root["SYS/_js_/_meta_/peers.idx"] = &fstest.MapFile{Data: []byte{3, 0, 0, 0}}
@@ -43,7 +43,7 @@ func TestClusterIsRead(t *testing.T) {
 	}
 }
 
-// The file with a consumer's position trails behind the log of its copies, which has what clients were told.
+// A consumer's state file lags behind its Raft log, which has what clients were told.
 func TestConsumersAdvance(t *testing.T) {
 	deliver := func(consumer, stream, count byte) string {
 		return string([]byte{deliverMessage, consumer, stream, count, 2})
@@ -63,12 +63,12 @@ func TestConsumersAdvance(t *testing.T) {
 		root := fstest.MapFS{}
 		samples.AddStream(root, "A", "S", `{"name":"S"}`, samples.AppendRecord(nil, "S-1", 9, 11, "s", "", "one"))
 		samples.AddConsumer(root, "A", "S", "C", fmt.Sprintf(`{"ack_policy":%q}`, x.policy), []byte(x.file))
-		list := samples.AppendWork(nil, listGroup, 1, "\x00"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
-		list = samples.AppendWork(list, listGroup, 2, "\x01"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:06Z","stream":"S","name":"C","group":{"name":"GC"}}`)
-		list = samples.AppendWork(list, listGroup, 3, "\x0b"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
+		list := samples.AppendWork(nil, metaGroup, 1, "\x00"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
+		list = samples.AppendWork(list, metaGroup, 2, "\x01"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:06Z","stream":"S","name":"C","group":{"name":"GC"}}`)
+		list = samples.AppendWork(list, metaGroup, 3, "\x0b"+`{"client":{"acc":"A"},"created":"2026-01-02T03:04:05Z","stream":{"name":"S"},"group":{"name":"G"}}`)
 		var b []byte
-		for i, work := range log {
-			b = samples.AppendWork(b, "GC", uint64(i+1), work)
+		for i, entry := range log {
+			b = samples.AppendWork(b, "GC", uint64(i+1), entry)
 		}
 		root["SYS/_js_/_meta_/msgs/1.blk"], root["SYS/_js_/GC/msgs/1.blk"] = &fstest.MapFile{Data: list}, &fstest.MapFile{Data: b}
 		c, err := OpenCluster(root, nil)
@@ -95,8 +95,8 @@ func FuzzStreamLog(f *testing.F) {
 	f.Fuzz(func(t *testing.T, snapshot, first, second []byte) {
 		r := &logReader{Stored: Stored{Last: 1, Duplicates: time.Minute}, ends: []store.Record{{Seq: 1, Time: 11}}, ids: map[string]int64{}}
 		r.beginAt(snapshot)
-		for _, work := range [][]byte{first, second} {
-			if len(work) > 0 && r.readEntry(work) != nil {
+		for _, entry := range [][]byte{first, second} {
+			if len(entry) > 0 && r.readEntry(entry) != nil {
 				return
 			}
 		}

@@ -74,8 +74,7 @@ func parseState(b []byte, reserve reserver) (*store.ConsumerState, error) {
 	return NewState(delivered, floor, list, redelivered), nil
 }
 
-// NewState makes a state of what a server has stored. redelivered counts
-// deliveries after the first.
+// NewState builds a consumer state from nats-server's fields. redelivered counts deliveries after the first.
 func NewState(delivered, floor store.SeqPair, pending []store.Pending, redelivered map[uint64]uint64) *store.ConsumerState {
 	s := new(store.ConsumerState)
 	slices.SortFunc(pending, func(a, b store.Pending) int {
@@ -109,7 +108,7 @@ func sumHex(name string, data []byte) string {
 	return fmt.Sprintf("%x", binary.LittleEndian.AppendUint64(nil, h.Sum64()))
 }
 
-// readConsumers reads the consumers of a stream. One that cannot be read says so.
+// readConsumers reads the consumers of a stream. One that cannot be read has Err set.
 func (s *Stream) readConsumers() error {
 	entries, err := fs.ReadDir(s.dir, consumersDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -125,9 +124,9 @@ func (s *Stream) readConsumers() error {
 
 func (s *Stream) readConsumer(name string) Consumer {
 	c := Consumer{Name: name}
-	folder := path.Join(consumersDir, name)
+	subdir := path.Join(consumersDir, name)
 	var k *seal
-	key, err := readFile(s.dir, path.Join(folder, metaKey), maxMeta)
+	key, err := readFile(s.dir, path.Join(subdir, metaKey), maxMeta)
 	if err == nil {
 		k, c.Err = openSeal(key, s.keys, s.Account, s.Name+"."+name)
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -136,10 +135,10 @@ func (s *Stream) readConsumer(name string) Consumer {
 	if c.Err != nil {
 		return c
 	}
-	if c.Config, c.Created, c.Err = readMeta(s.dir, folder, k, s.Name+"/"+name); c.Err != nil {
+	if c.Config, c.Created, c.Err = readMeta(s.dir, subdir, k, s.Name+"/"+name); c.Err != nil {
 		return c
 	}
-	b, err := readFile(s.dir, path.Join(folder, stateFile), maxSealed)
+	b, err := readFile(s.dir, path.Join(subdir, stateFile), maxSealed)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c
 	}
@@ -156,9 +155,8 @@ func (s *Stream) readConsumer(name string) Consumer {
 	return c
 }
 
-// TrimState takes out what a consumer waits for and a stream has no more: the floor
-// moves up to the last of it, or, if nothing else is waited for, to what was
-// delivered.
+// TrimState drops the pending messages before first, which the stream no longer has. The ack floor moves up to
+// the last of them or, if nothing else is pending, to the last delivery.
 func TrimState(s *store.ConsumerState, first uint64) *store.ConsumerState {
 	floor, dropped := s.AckFloor, false
 	var rest []store.Pending

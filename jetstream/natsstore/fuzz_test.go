@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// compress makes a block what servers make of one that is finished.
+// compress compresses a block as servers do when it is finished.
 func compress(t testing.TB, block []byte) []byte {
 	var packed bytes.Buffer
 	w := s2.NewWriter(&packed, s2.WriterBlockSize(4<<10))
@@ -28,7 +28,7 @@ func compress(t testing.TB, block []byte) []byte {
 	return append(append(b, packed.Bytes()...), block[end:]...)
 }
 
-// count reads a stream of one block, and returns its sequences.
+// sequences reads a stream of one block, and returns its sequences.
 func sequences(t testing.TB, block []byte) (list []uint64, notes []string) {
 	root := fstest.MapFS{}
 	samples.AddStream(root, "A", "S", `{"name":"S","Created":"2024-01-02T03:04:05Z"}`, block)
@@ -47,8 +47,8 @@ func sequences(t testing.TB, block []byte) (list []uint64, notes []string) {
 	return list, s.Notes
 }
 
-// Behind damage the next sound message is found, in compressed blocks as well.
-func TestReaderGoesOnBehindDamage(t *testing.T) {
+// After damage the next intact message is found, in compressed blocks as well.
+func TestReaderContinuesAfterDamage(t *testing.T) {
 	var block []byte
 	for seq := range uint64(2000) {
 		block = samples.AppendRecord(block, "S-1", seq+1, int64(seq), "orders.new", "", string(bytes.Repeat([]byte{byte(seq)}, 40)))
@@ -78,7 +78,7 @@ func FuzzBlock(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) { sequences(t, b) })
 }
 
-// A malformed index or state of a consumer is told from a good one.
+// Parsing any index, consumer state or source positions ends without a crash.
 func FuzzIndexes(f *testing.F) {
 	index := append([]byte{indexMagic, 4, 1, 40, 1, 2, 1, 2, 1, 3}, "a.b\x01\x01\x01\x01\x01\x28\x01\x00\x01\x00\x00\x00\x00\x0112345678"...)
 	if _, err := parseIndex(bufio.NewReader(bytes.NewReader(index)), upTo(maxSealed)); err != nil {

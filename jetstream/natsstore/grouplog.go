@@ -9,18 +9,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// The servers of a cluster keep a log for each stream with copies, and one for the list of all
-// streams, in the folder of the system account: _js_/<group>/. It has the form of a stream without
-// subjects, whose sequences are the log's indexes. A record is, little endian:
+// The servers of a cluster keep a Raft log for each replicated stream, and one for the meta group, in the
+// directory of the system account: _js_/<group>/. It is stored as a stream without subjects, whose sequences
+// are the log's indexes. A record is, little endian:
 //
-//	leader 8 | term 8 | agreed on up to 8 | term before 8 | index before 8 | count 2 | entries
+//	leader 8 | term 8 | commit index 8 | previous term 8 | previous index 8 | count 2 | entries
 //
 // and an entry is its length 4, its kind 1, and the rest of the length.
 const (
 	groupsDir  = "_js_"
-	listGroup  = "_meta_"
+	metaGroup  = "_meta_"
 	logHead    = 5*8 + 2
-	workEntry  = 0 // the kind of those that change something; others are about members
+	workEntry  = 0 // the kind of entries for the state machine; the others concern membership
 	snapsDir   = "snapshots"
 	snapPrefix = "snap."
 )
@@ -33,13 +33,13 @@ type groupLog struct {
 	snapshot    []byte // nil for none
 }
 
-// openGroup opens the log of a group in a folder of them.
+// openGroup opens the log of a group in the directory of all groups.
 func openGroup(dir fs.FS, group string, keys Keys) (*groupLog, error) {
 	sub, err := fs.Sub(dir, group)
 	if err != nil {
 		return nil, err
 	}
-	s, err := openFolder(sub, Ref{group, group}, keys)
+	s, err := openDir(sub, Ref{group, group}, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +85,8 @@ func (g *groupLog) reach(term, index uint64) {
 	}
 }
 
-// each calls f for everything that the log has behind the snapshot.
-func (g *groupLog) each(f func(work []byte) error) error {
+// each calls f for each state machine entry that follows the snapshot.
+func (g *groupLog) each(f func(entry []byte) error) error {
 	return g.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
 			b := m.Payload

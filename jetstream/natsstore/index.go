@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// index is what index.db tells about a stream since 2.10: a magic byte, a version,
+// index is the content of index.db, which a stream has since 2.10: a magic byte, a version,
 //
 //	uvarint messages, bytes, first sequence; varint first time B; uvarint last sequence; varint last time
 //	uvarint subjects; each: uvarint length, subject, uvarint messages, first block, [last block]
@@ -21,8 +21,8 @@ import (
 //	    uvarint last sequence; varint last time-B; uvarint deleted; [with TTL]; [scheduled]; [sequence set]
 //	uvarint number of the last block, 8 bytes checksum of its last record
 //
-// and 8 bytes checksum of everything before. Those of a block that 2.9 has written
-// say the same of that block.
+// and 8 bytes checksum of everything before. The per-block indexes of 2.9 have the same information for one
+// block.
 type index struct {
 	messages, first, last uint64
 	lastTime              int64
@@ -44,7 +44,7 @@ const (
 
 var errIndex = errors.New("index is malformed")
 
-// covers reports whether a record is not newer than the index, which then decides.
+// covers reports whether a record is not newer than the index, which then decides whether it is live.
 func (x *index) covers(m *store.Record) bool {
 	return x != nil && m.Seq <= x.last && m.Time <= x.lastTime
 }
@@ -127,7 +127,7 @@ type numbers struct {
 	err     error
 }
 
-// reserver returns an error if what is being read may not take so many more bytes of memory.
+// reserver returns an error if the parser may not allocate that many more bytes.
 type reserver func(bytes int) error
 
 // upTo returns a reserver with a limit in bytes.

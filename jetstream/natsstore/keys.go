@@ -15,8 +15,7 @@ import (
 // ErrKey means that a stream is encrypted and none of the keys opens it.
 var ErrKey = errors.New("encrypted, and the key does not open it")
 
-// Keys are what a store may be encrypted with, as the configuration has them: the
-// present key first, then earlier ones.
+// Keys are the configured keys that a store may be encrypted with: the current key first, then earlier ones.
 type Keys []string
 
 // Key files, in bytes. The size alone shows which cipher was used.
@@ -35,14 +34,13 @@ const (
 	aesFile    = aesNonce + seedBytes + tagBytes
 )
 
-// seal is what encrypts the files that belong to one key file. nil encrypts nothing.
+// seal decrypts the files that belong to one key file. A nil seal means that they are not encrypted.
 type seal struct {
 	aes         bool
 	seed, nonce []byte
 }
 
-// openSeal opens a key file. The wrapping key is made of the configured one and of
-// whom the file belongs to.
+// openSeal opens a key file. The wrapping key is derived from the configured key and the file's owner.
 func openSeal(file []byte, keys Keys, account, context string) (*seal, error) {
 	s := &seal{aes: len(file) == aesFile}
 	n := chacha20poly1305.NonceSizeX
@@ -103,8 +101,7 @@ func (s *seal) openWith(nonce, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// stream decrypts a whole block in place. Nothing says whether the key was right
-// but the checksums of the records.
+// stream decrypts a whole block in place. Only the checksums of the records show whether the key was right.
 func (s *seal) stream(block []byte) error {
 	if s == nil {
 		return nil

@@ -10,15 +10,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// What an entry of a consumer's log does. The others are about clients that wait for messages.
+// Operations in a consumer's Raft log. The others concern pending pull requests.
 const (
 	deliverMessage = 7  // uvarint consumer sequence, stream sequence, deliveries; varint time
 	ackMessage     = 8  // uvarint consumer sequence, stream sequence
 	startAt        = 10 // stream sequence 8
 )
 
-// Advance brings the positions of a stream's consumers to the end of the logs that their copies have
-// here: the files beside the stream trail behind them, and are not up to date after a crash.
+// Advance brings the positions of a stream's consumers to the end of their Raft logs on this server: the state
+// files lag behind the logs, and are out of date after a crash.
 func (c *Cluster) Advance(s *Stream) {
 	a := c.Streams[s.Ref]
 	if a == nil {
@@ -41,7 +41,7 @@ func (c *Cluster) Advance(s *Stream) {
 func (c *Cluster) advance(x *Consumer, group string) error {
 	g, err := openGroup(c.groups, group, c.keys)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it has one copy
+		return nil // the consumer is not replicated
 	}
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (c *Cluster) advance(x *Consumer, group string) error {
 		AckPolicy string `json:"ack_policy"`
 	}
 	if err := json.Unmarshal(x.Config, &cfg); err != nil {
-		return nil //nolint:nilerr // who uses the configuration says so
+		return nil //nolint:nilerr // whoever uses the configuration reports it
 	}
 	p := progress{ConsumerState: new(store.ConsumerState), noAck: cfg.AckPolicy == "none" || cfg.AckPolicy == "", all: cfg.AckPolicy == "all"}
 	if x.State != nil {
@@ -59,7 +59,7 @@ func (c *Cluster) advance(x *Consumer, group string) error {
 	if saved, err := parseState(g.snapshot, upTo(maxSealed)); err == nil && isBehind(p.ConsumerState, saved) {
 		p.ConsumerState, p.known = saved, true
 	}
-	err = g.each(func(work []byte) error { p.apply(work); return nil })
+	err = g.each(func(entry []byte) error { p.apply(entry); return nil })
 	if p.known {
 		x.State, x.StateErr = p.ConsumerState, nil
 	}
@@ -75,17 +75,17 @@ func isBehind(s, o *store.ConsumerState) bool {
 	return s.AckFloor.Consumer < o.AckFloor.Consumer || s.NumPending() > o.NumPending()
 }
 
-// progress is how far a consumer is while its log is read.
+// progress is a consumer's state while its log is replayed.
 type progress struct {
 	*store.ConsumerState
 	noAck, all bool
-	known      bool // the log has said something
+	known      bool // the snapshot or log has changed the state
 }
 
-// apply does what an entry says, unless the state has it already.
-func (p *progress) apply(work []byte) {
-	v := store.Varints{Rest: work[1:]}
-	switch work[0] {
+// apply applies an entry, unless the state already includes it.
+func (p *progress) apply(entry []byte) {
+	v := store.Varints{Rest: entry[1:]}
+	switch entry[0] {
 	case startAt:
 		if len(v.Rest) < 8 || p.Delivered != (store.SeqPair{}) {
 			return

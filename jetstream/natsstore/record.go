@@ -31,19 +31,18 @@ const (
 	tombstoneBit = 1 << 62
 )
 
-// sumOf makes the hash that checksums of one file or block are made with: its key is
-// the digest of a name.
+// sumOf returns the hash for the checksums of one file or block. Its key is the digest of name.
 func sumOf(name string) hash.Hash64 {
 	key := sha256.Sum256([]byte(name))
 	h, err := highwayhash.New64(key[:])
 	if err != nil {
-		panic(err) // only a key of another length
+		panic(err) // only for a key of the wrong length
 	}
 	return h
 }
 
-// parseRecord reads the record at the front of b. size is 0 if none is there that
-// verifies. hashed is how many bytes that took. The message's slices lie in b.
+// parseRecord reads the record at the start of b. size is 0 if there is no valid one. hashed is how many bytes
+// were hashed. The message's slices point into b.
 func parseRecord(b []byte, sum hash.Hash64) (m store.Record, size, hashed int) {
 	if len(b) < minRecord {
 		return m, 0, 0

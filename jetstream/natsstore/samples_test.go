@@ -113,7 +113,7 @@ func compareStream(t *testing.T, want *expectedStream, all map[uint64]message, l
 	}
 }
 
-// Every sample gives what its server says is in it.
+// Each sample has the contents that its server reported.
 func TestSamples(t *testing.T) {
 	eachStore(t, func(t *testing.T, sample samples.Sample, want *expected) {
 		root := os.DirFS(filepath.Join(sample.Dir, "jetstream"))
@@ -166,7 +166,7 @@ func compareConsumers(t *testing.T, want *expectedStream, s *Stream) {
 	}
 }
 
-// The list of streams is that of the server.
+// List finds the streams that the server reported.
 func TestListFindsStreamsOfEachAccount(t *testing.T) {
 	eachStore(t, func(t *testing.T, sample samples.Sample, want *expected) {
 		list, err := List(os.DirFS(filepath.Join(sample.Dir, "jetstream")))
@@ -182,7 +182,7 @@ func TestListFindsStreamsOfEachAccount(t *testing.T) {
 		}
 	})
 	if list, err := List(os.DirFS(t.TempDir())); err != nil || len(list) != 0 {
-		t.Errorf("an empty folder has %v, %v", list, err)
+		t.Errorf("an empty directory has %v, %v", list, err)
 	}
 	if _, err := fs.ReadDir(os.DirFS(t.TempDir()), "missing"); !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)

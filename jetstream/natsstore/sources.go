@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Source is how far a stream has copied another one.
+// Source is the position up to which a stream has sourced another one.
 type Source struct {
 	// Name is that of the other stream, with filters and destinations as they are in the
 	// header Nats-Stream-Source.
@@ -29,8 +29,8 @@ const (
 	sourcesVersion = 1
 )
 
-// readSources reads sources.db. What is damaged is noted: headers tell the same of the
-// messages that are there.
+// readSources reads sources.db. Damage only gets a note: the headers of the remaining messages have the same
+// information.
 func (s *Stream) readSources() {
 	b, err := readFile(s.dir, sourcesFile, maxMeta)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +54,7 @@ func parseSources(b []byte) (list []Source, until uint64, err error) {
 	number, v := binary.LittleEndian.Uint64(b[1:]), store.Varints{Rest: b[head:]}
 	for range number {
 		source := Source{Name: string(v.Bytes(v.Count(1))), Seq: v.Uint()}
-		v.Bytes(v.Count(1)) // whose identity is in the headers too
+		v.Bytes(v.Count(1)) // the origin's identity, which is in the headers too
 		if v.Bad {
 			return nil, 0, errSources
 		}

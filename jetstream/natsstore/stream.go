@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Names in a stream's folder.
+// Names in a stream's directory.
 const (
 	metaFile     = "meta.inf"
 	metaSum      = "meta.sum"
@@ -29,24 +29,23 @@ const (
 // maxMeta bounds configurations and states of consumers, in bytes.
 const maxMeta = 64 << 20
 
-// ErrConfig means that a stream's configuration is lost: its messages can be read
-// all the same.
+// ErrConfig means that a stream's configuration is lost: its messages can be read anyway.
 var ErrConfig = errors.New("the configuration cannot be read")
 
 // Stream is a stream on disk.
 type Stream struct {
 	Ref
-	// Config is the configuration as JSON, nil if ConfigErr says why it is lost.
+	// Config is the configuration as JSON. It is nil if it is lost, and ConfigErr is the reason.
 	Config    []byte
 	ConfigErr error
 	Created   time.Time
 	Consumers []Consumer
-	// Sources are how far others have been copied up to the sequence before SourcesUntil.
+	// Sources are the positions of the stream's sources, as of the sequence before SourcesUntil.
 	Sources      []Source
 	SourcesUntil uint64
 	// Bytes is the size of all blocks on disk.
 	Bytes int64
-	// Notes tell of damage, in words for an operator.
+	// Notes describe damage, as text for an operator.
 	Notes []string
 
 	dir    fs.FS
@@ -55,7 +54,7 @@ type Stream struct {
 	seal   *seal
 	blocks []uint64
 	index  *index // nil if there is none whose checksum is right
-	exact  bool   // the index knows all there is
+	exact  bool   // the index is up to date with the blocks
 	rest   *batchRest
 }
 
@@ -64,24 +63,23 @@ type Consumer struct {
 	Name    string
 	Config  []byte // JSON
 	Created time.Time
-	// State is nil if nothing was ever delivered, or if that cannot be read: StateErr
-	// says why.
+	// State is nil if nothing was ever delivered, or if it cannot be read; StateErr is then the reason.
 	State    *store.ConsumerState
 	StateErr error
 	// Err is why it cannot be read.
 	Err error
-	// Term and Index are those of the newest entry in the log of its copies, 0 if it has none.
+	// Term and Index are those of the newest entry in its Raft log, 0 if it has none.
 	Term, Index uint64
 }
 
-// OpenStream reads what a stream's folder says about it, but for the messages. An
-// error means that nothing can be read.
+// OpenStream reads everything in a stream's directory except the messages. An error means that nothing can be
+// read.
 func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	dir, err := fs.Sub(root, path.Join(ref.Account, streamsDir, ref.Name))
 	if err != nil {
 		return nil, err
 	}
-	s, err := openFolder(dir, ref, keys)
+	s, err := openDir(dir, ref, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +90,8 @@ func OpenStream(root fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	return s, s.readConsumers()
 }
 
-// openFolder reads what a folder has in the form of a stream.
-func openFolder(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
+// openDir opens a directory that has the layout of a stream.
+func openDir(dir fs.FS, ref Ref, keys Keys) (*Stream, error) {
 	s := &Stream{Ref: ref, dir: dir, msgs: msgsDir, keys: keys}
 	key, err := readFile(dir, metaKey, maxMeta)
 	if err == nil {
@@ -129,13 +127,13 @@ func (s *Stream) file(block uint64, suffix string) string {
 	return path.Join(s.msgs, strconv.FormatUint(block, 10)+suffix)
 }
 
-// readMeta reads a configuration. A missing checksum is none that differs.
-func readMeta(dir fs.FS, folder string, s *seal, name string) (config []byte, created time.Time, err error) {
-	b, err := readFile(dir, path.Join(folder, metaFile), maxMeta)
+// readMeta reads a configuration. A missing checksum file is accepted.
+func readMeta(dir fs.FS, subdir string, s *seal, name string) (config []byte, created time.Time, err error) {
+	b, err := readFile(dir, path.Join(subdir, metaFile), maxMeta)
 	if err != nil {
 		return nil, created, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	sum, err := readFile(dir, path.Join(folder, metaSum), maxMeta)
+	sum, err := readFile(dir, path.Join(subdir, metaSum), maxMeta)
 	if err == nil && strings.TrimSpace(string(sum)) != sumHex(name, b) {
 		return nil, created, fmt.Errorf("%w: %s does not match its checksum", ErrConfig, metaFile)
 	}
@@ -149,7 +147,7 @@ func readMeta(dir fs.FS, folder string, s *seal, name string) (config []byte, cr
 	return b, of.Created, nil
 }
 
-// matches reports whether an index knows everything that the blocks have.
+// matches reports whether an index is up to date with the blocks.
 func (s *Stream) matches(x *index) (bool, error) {
 	if x == nil {
 		return false, nil
@@ -168,7 +166,7 @@ func (s *Stream) matches(x *index) (bool, error) {
 	return endsWith(b, x.lastSum[:]), nil
 }
 
-// rawBlock reads a block and undoes its encryption.
+// rawBlock reads and decrypts a block.
 func (s *Stream) rawBlock(number uint64) ([]byte, error) {
 	b, err := readFile(s.dir, s.file(number, ".blk"), maxBlock)
 	if err != nil || s.seal == nil {

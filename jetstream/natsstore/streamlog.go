@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// What an entry of a stream's log does, as observed with the releases 2.9 to 2.15.
+// Operations in a stream's Raft log, as observed with the releases 2.9 to 2.15.
 const (
 	storeMessage  = 4  // see parseMessage
 	purgeMessages = 5  // JSON
@@ -26,8 +26,8 @@ type loggedMessage struct {
 	store.Record
 	// number is its sequence plus the number of logged messages that were refused before it.
 	number uint64
-	// checked is set if the leader has checked its id and what it expects of its subject before it
-	// logged it, as releases since 2.11 do.
+	// checked is set if the leader checked its ID and its expected subject sequence before logging it, as
+	// releases since 2.11 do.
 	checked bool
 }
 
@@ -57,7 +57,7 @@ func parseMessage(b []byte) (m loggedMessage, err error) {
 	return m, f.err
 }
 
-// parseBatchMessage reads an entry with a message of an atomic batch, and its place there from 1 on.
+// parseBatchMessage reads an entry with a message of an atomic batch, and its position in the batch, from 1.
 func parseBatchMessage(b []byte) (m loggedMessage, place uint64, err error) {
 	f := fields{rest: b[1:]}
 	f.next(2)
@@ -69,7 +69,7 @@ func parseBatchMessage(b []byte) (m loggedMessage, place uint64, err error) {
 	return m, place, err
 }
 
-// fields reads byte strings that each follow their length.
+// fields reads length-prefixed byte strings.
 type fields struct {
 	rest []byte
 	err  error
@@ -110,7 +110,7 @@ func parsePurge(b []byte) (store.Purge, error) {
 	return purge, err
 }
 
-// streamSnapshot is what a stream was before the first entry of its log.
+// streamSnapshot is a stream's state before the first entry of its log.
 type streamSnapshot struct {
 	Messages uint64 `json:"messages"`
 	Last     uint64 `json:"last_seq"`

@@ -10,25 +10,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Visitor takes the messages of a stream in their order, block by block.
+// Visitor receives the messages of a stream in order, block by block.
 type Visitor struct {
-	// Message is given what may live; its slices stay valid until Block is called.
+	// Message is called for each message that may be live; its slices stay valid until Block is called.
 	Message func(*store.Record) error
-	// Deleted is called with a message that is dead. Message may have been called with
-	// it before.
+	// Deleted is called with the sequence of a deleted message. Message may have been called with it before.
 	Deleted func(seq uint64) error
-	// Dead, if it is there, is called with the messages that are still in a block
-	// although an index has them as gone.
+	// Dead, if set, is called with the messages that are still in a block although an index marks them as
+	// deleted.
 	Dead func(*store.Record)
-	// Damaged, if it is there, is called where messages are lost. last is the last of them if an index
-	// or the beginning of a record tells it, else 0. Without Damaged it counts as given out.
+	// Damaged, if set, is called where messages are lost. last is the last of them if an index or the start of
+	// a record shows it, otherwise 0. If Damaged is nil, that sequence counts as used.
 	Damaged func(last uint64)
-	// Block is called behind each block, with how many are done and the last
-	// sequence and time that the stream had given out by then.
+	// Block is called after each block, with the number of finished blocks and the stream's last sequence and
+	// time so far.
 	Block func(done int, last uint64, lastTime int64) error
 }
 
-// noteLost passes the last sequence of lost messages on. A publisher may have been told it.
+// noteLost reports the last sequence of lost messages. It may have been acknowledged to a publisher.
 func (v *Visitor) noteLost(last uint64, seen func(uint64, int64)) {
 	if v.Damaged != nil {
 		v.Damaged(last)
@@ -37,8 +36,8 @@ func (v *Visitor) noteLost(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// noteIndexEnd passes the last sequence of an index on, which may be nil, when the blocks that it is about
-// have gone up to last. After a power cut they can lack messages that the index has.
+// noteIndexEnd reports the last sequence of an index, which may be nil, after its blocks were read up to last.
+// After a power cut they can lack messages that the index has.
 func (v *Visitor) noteIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
 	switch {
 	case x == nil:
@@ -58,12 +57,12 @@ func (s *Stream) Blocks() int {
 	return n
 }
 
-// Exact reports whether an index has the last word about every message: then Deleted
-// is never called.
+// Exact reports whether the index is up to date, and so decides for every message: then Deleted is never
+// called.
 func (s *Stream) Exact() bool { return s.exact }
 
-// Visit goes through the blocks from number skip on, 0 being the first. What is
-// damaged is noted, once for each block.
+// Visit visits the blocks from number skip on, 0 being the first. Damage is added to Notes, once for each
+// block.
 func (s *Stream) Visit(skip int, v *Visitor) error {
 	var last uint64
 	var lastTime int64
@@ -106,8 +105,7 @@ func (s *Stream) visitBlock(number uint64, v *Visitor, seen func(uint64, int64))
 	return s.visitRecords(number, raw, s.blockIndex(number), v, seen)
 }
 
-// visitRecords goes through a block that was decrypted. old is the index that 2.9 has
-// of it, nil for none.
+// visitRecords visits a decrypted block. old is its 2.9 block index, nil for none.
 func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor, seen func(uint64, int64)) error {
 	plain, damaged := plainBlock(raw)
 	if damaged {
@@ -155,7 +153,7 @@ func (s *Stream) visitRecords(number uint64, raw []byte, old *index, v *Visitor,
 	return nil
 }
 
-// dead reports whether an index that knows a message says that it is gone.
+// dead reports whether an index that covers a message marks it as deleted.
 func (s *Stream) dead(m *store.Record, old *index) bool {
 	if s.exact || s.index.covers(m) {
 		return !s.index.live(m.Seq)
@@ -193,7 +191,7 @@ func (s *Stream) blockIndex(number uint64) *index {
 // maxNotes bounds the notes about one stream.
 const maxNotes = 100
 
-// note remembers damage, each only once.
+// note adds a note about damage, unless it is a duplicate.
 func (s *Stream) note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	for _, n := range s.Notes {
@@ -206,8 +204,8 @@ func (s *Stream) note(format string, args ...any) {
 	}
 }
 
-// Count reads all messages and adds up those that live, with what they take in the
-// API's count. progress is called behind each block; an error of it ends the reading.
+// Count reads all messages and adds up the live ones, with their sizes as the API reports them. progress is
+// called after each block; if it returns an error, the reading ends.
 func (s *Stream) Count(progress func(done, total int) error) (t store.Totals, err error) {
 	var dead seqSet
 	steps, passes := 0, 1

@@ -12,16 +12,16 @@ import (
 	"strings"
 )
 
-// Ref names a stream in a folder.
+// Ref names a stream in a directory.
 type Ref struct{ Account, Name string }
 
-// streamsDir is the folder of an account's streams. It tells nats-server's folders
-// from others: midge's own streams lie one level higher.
+// streamsDir is the directory of an account's streams. It distinguishes nats-server's streams from midge's
+// own, which are one level higher.
 const streamsDir = "streams"
 
-// List finds the streams in a server's folder "jetstream", by account and name. What
-// nats-server was deleting is left out. An account that cannot be read is in the
-// error, the others are listed all the same.
+// List finds the streams in a server's "jetstream" directory, by account and name. Streams that nats-server
+// was deleting are left out. An account that cannot be read is reported in the error; the others are still
+// listed.
 func List(root fs.FS) ([]Ref, error) {
 	accounts, err := fs.ReadDir(root, ".")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,8 +43,8 @@ func List(root fs.FS) ([]Ref, error) {
 	return list, errors.Join(errs...)
 }
 
-// isStream reports whether a folder is that of a stream: midge may have one called
-// "streams", whose folders are others.
+// isStream reports whether a directory holds a nats-server stream. A midge stream may be called "streams", and
+// its subdirectories are not streams.
 func isStream(root fs.FS, dir string) bool {
 	if _, err := fs.Stat(root, path.Join(dir, metaFile)); err == nil || errors.Is(err, fs.ErrPermission) {
 		return true
@@ -57,7 +57,7 @@ func isStream(root fs.FS, dir string) bool {
 	return false
 }
 
-// blockNumbers lists the blocks of a folder in their order.
+// blockNumbers lists the blocks of a directory in their order.
 func blockNumbers(dir fs.FS, msgs string) ([]uint64, error) {
 	files, err := fs.ReadDir(dir, msgs)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -74,8 +74,8 @@ func blockNumbers(dir fs.FS, msgs string) ([]uint64, error) {
 	return list, nil
 }
 
-// NewestBlock returns the file that a server that runs has open to write the next message
-// of a stream, "" if there is none yet.
+// NewestBlock returns the file that a running server has open for a stream's next message, "" if there is none
+// yet.
 func NewestBlock(root fs.FS, ref Ref) string {
 	msgs := path.Join(ref.Account, streamsDir, ref.Name, msgsDir)
 	numbers, err := blockNumbers(root, msgs)
@@ -85,8 +85,8 @@ func NewestBlock(root fs.FS, ref Ref) string {
 	return path.Join(msgs, strconv.FormatUint(numbers[len(numbers)-1], 10)+".blk")
 }
 
-// Fingerprint changes when a server writes to a stream, and stays the same when its
-// folder is copied elsewhere.
+// Fingerprint changes when a server writes to a stream, and stays the same when its directory is copied
+// elsewhere.
 func Fingerprint(root fs.FS, ref Ref) (string, error) {
 	dir := path.Join(ref.Account, streamsDir, ref.Name)
 	sum := sha256.New()

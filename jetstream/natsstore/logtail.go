@@ -13,10 +13,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A server that is killed leaves a stream's blocks behind the log of its copies: it had not heard yet
-// that the last entries were agreed on, or had acknowledged them and not written the blocks yet.
+// The blocks of a killed server lag behind the stream's Raft log: the server had not yet learned that the last
+// entries were committed, or had acknowledged them and not written the blocks yet.
 
-// Log is what the log of a stream's copies has on one of its servers.
+// Log is the tail of a stream's Raft log on one of its servers.
 type Log struct {
 	// Term and Index are those of its newest entry, 0 if there is none.
 	Term, Index uint64
@@ -42,15 +42,15 @@ type Change struct {
 
 // Stored describes the stream whose log is read.
 type Stored struct {
-	// Last is the last sequence that its blocks have.
+	// Last is the last sequence in its blocks.
 	Last uint64
-	// Duplicates is how long the ids of messages count.
+	// Duplicates is its duplicate window.
 	Duplicates time.Duration
-	// Mirror is set if it is one: a mirror keeps messages with the same id.
+	// Mirror is set if it is a mirror, which keeps messages with the same ID.
 	Mirror bool
 }
 
-// maxBehind bounds the bytes of the changes behind a stream, each of which counts changeBytes more.
+// maxBehind bounds the bytes of the changes that follow the blocks. Each change counts changeBytes extra.
 const (
 	maxBehind   = 256 << 20
 	changeBytes = 64
@@ -61,8 +61,7 @@ var (
 	errOrder  = errors.New("the messages behind the newest one are out of order")
 )
 
-// ReadLog reads the log of a stream's copies. With an error it returns the changes before the
-// entry that has caused it.
+// ReadLog reads a stream's Raft log. With an error it returns the changes before the entry that caused it.
 func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 	r := &logReader{Stored: stored, ids: make(map[string]int64)}
 	a := c.Streams[s.Ref]
@@ -71,7 +70,7 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 	}
 	g, err := openGroup(c.groups, a.group, c.keys)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &r.log, nil // the stream has one copy
+		return &r.log, nil // the stream is not replicated
 	}
 	if err == nil {
 		r.ends, err = s.findEnds()
@@ -80,8 +79,8 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 		return &r.log, err
 	}
 	r.beginAt(g.snapshot)
-	err = g.each(func(work []byte) error {
-		if err := r.readEntry(work); r.err == nil {
+	err = g.each(func(entry []byte) error {
+		if err := r.readEntry(entry); r.err == nil {
 			r.err = err
 		}
 		return nil
@@ -90,7 +89,7 @@ func (c *Cluster) ReadLog(s *Stream, stored Stored) (*Log, error) {
 	return &r.log, errors.Join(err, r.err)
 }
 
-// logReader collects the changes of a log, and starts anew at each message that the stream has.
+// logReader collects the changes of a log, and starts over at each message that the stream already has.
 type logReader struct {
 	Stored
 	ends []store.Record // see findEnds; those that the log has not reached yet
@@ -106,9 +105,9 @@ type logReader struct {
 	staged  int              // its bytes
 }
 
-// beginAt takes the numbers of the log's snapshot.
+// beginAt initializes the counters from the log's snapshot.
 func (r *logReader) beginAt(snapshot []byte) {
-	r.startAnew()
+	r.reset()
 	s, err := parseSnapshot(snapshot)
 	if err != nil {
 		s = streamSnapshot{} // reachesEnd finds the numbers then
@@ -124,26 +123,26 @@ func (r *logReader) beginAt(snapshot []byte) {
 	}
 }
 
-// startAnew drops the changes so far: the stream has them.
-func (r *logReader) startAnew() {
+// reset drops the changes so far: the stream has them.
+func (r *logReader) reset() {
 	r.log, r.size, r.err, r.last = Log{}, 0, nil, r.Last
 }
 
 // readEntry adds the change of one entry. Other kinds of entries change no message.
-func (r *logReader) readEntry(work []byte) error {
-	switch work[0] {
+func (r *logReader) readEntry(entry []byte) error {
+	switch entry[0] {
 	case storeMessage, storePacked:
-		m, err := parseMessage(work)
+		m, err := parseMessage(entry)
 		if err != nil {
 			return err
 		}
 		r.dropBatch(&m)
 		return r.readMessage(&m)
 	case stageMessage, commitBatch:
-		return r.readBatchMessage(work)
+		return r.readBatchMessage(entry)
 	case skipSequences:
 		var skip struct{ First, Num uint64 }
-		if err := json.Unmarshal(work[1:], &skip); err != nil {
+		if err := json.Unmarshal(entry[1:], &skip); err != nil {
 			return err
 		}
 		if end := skip.First + skip.Num - 1; skip.Num > 0 && end > r.last {
@@ -151,12 +150,12 @@ func (r *logReader) readEntry(work []byte) error {
 		}
 	case deleteMessage:
 		var d struct{ Seq uint64 }
-		if err := json.Unmarshal(work[1:], &d); err != nil || d.Seq == 0 {
+		if err := json.Unmarshal(entry[1:], &d); err != nil || d.Seq == 0 {
 			return err
 		}
 		r.add(Change{Delete: d.Seq}, 0)
 	case purgeMessages:
-		p, err := parsePurge(work)
+		p, err := parsePurge(entry)
 		if err != nil {
 			return err
 		}
@@ -166,8 +165,8 @@ func (r *logReader) readEntry(work []byte) error {
 }
 
 // readBatchMessage holds the messages of an atomic batch back until its commit.
-func (r *logReader) readBatchMessage(work []byte) error {
-	m, place, err := parseBatchMessage(work)
+func (r *logReader) readBatchMessage(entry []byte) error {
+	m, place, err := parseBatchMessage(entry)
 	if err != nil {
 		return err
 	}
@@ -178,7 +177,7 @@ func (r *logReader) readBatchMessage(work []byte) error {
 		return errBehind
 	}
 	r.batch = append(r.batch, m)
-	if work[0] != commitBatch {
+	if entry[0] != commitBatch {
 		return nil
 	}
 	batch := r.batch
@@ -193,7 +192,8 @@ func (r *logReader) readBatchMessage(work []byte) error {
 	return nil
 }
 
-// dropBatch drops a batch whose leader was gone before the commit. next may count its messages or not.
+// dropBatch drops a batch whose leader failed before the commit. The number of next may or may not include its
+// messages.
 func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.refused += uint64(n)
@@ -223,7 +223,7 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	seq, repeated := m.number-r.refused, r.isRepeated(m)
 	switch {
 	case r.reachesEnd(m), seq <= r.Last && r.last == r.Last:
-		r.startAnew()
+		r.reset()
 		return nil
 	case seq <= r.last:
 		return errOrder
@@ -243,7 +243,7 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	return nil
 }
 
-// isRepeated reports whether a message was refused for its id, and otherwise remembers the id.
+// isRepeated reports whether a message was refused as a duplicate, and otherwise remembers its ID.
 func (r *logReader) isRepeated(m *loggedMessage) bool {
 	id := protocol.HeaderValue(m.Header, "Nats-Msg-Id")
 	if m.checked || r.Mirror || len(id) == 0 {
@@ -282,8 +282,8 @@ func (r *logReader) add(c Change, size int) {
 	}
 }
 
-// findEnds returns the newest message in the blocks, dead or alive, followed by the sequence and time
-// of a newer one if only an index or a tombstone tells of that.
+// findEnds returns the newest message in the blocks, deleted or not, followed by the sequence and time of a
+// newer one if only an index or a tombstone records that.
 func (s *Stream) findEnds() ([]store.Record, error) {
 	var newest, gone store.Record
 	seen := func(seq uint64, at int64) {
