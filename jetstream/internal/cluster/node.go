@@ -224,7 +224,7 @@ func (node *Node) markSetBack() error {
 	return metafile.Write(o.FS, path.Join(o.Dir, "journal"), setBackName, []byte(raft.ErrSetBack.Error()))
 }
 
-// noteSetBack marks the journal as an old copy, and asks for the node to be reopened without it.
+// noteSetBack marks the journal as outdated, and asks for the node to be reopened without it.
 func (node *Node) noteSetBack() {
 	if err := node.markSetBack(); err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
@@ -233,7 +233,7 @@ func (node *Node) noteSetBack() {
 	node.opt.SetBack()
 }
 
-// openJournal opens the groups' journal. One that is damaged, or an old copy, is quarantined: this server
+// openJournal opens the groups' journal. One that is damaged or outdated is quarantined: this server
 // comes back as another member.
 func (node *Node) openJournal() error {
 	o := node.opt.Store

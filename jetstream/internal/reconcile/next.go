@@ -32,7 +32,7 @@ type Local struct {
 	Unconfirmed bool
 	// Withdrawn is set if the assignment is that of a create which this server has given up.
 	Withdrawn bool
-	// Migrated is set if a replica of a former nats-server cluster waits here (jetstream/internal/migrate).
+	// Migrated is set if a replica of a nats-server cluster waits here (jetstream/internal/migrate).
 	Migrated bool
 }
 
