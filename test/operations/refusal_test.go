@@ -60,7 +60,7 @@ func findRefusal(err error) *refusal {
 
 // The test accepts exactly the refusals that the docs name.
 func TestRefusalsAreDocumented(t *testing.T) {
-	_, section, _ := strings.Cut(string(must[[]byte](t)(os.ReadFile("../../docs/design/replication.md"))), "\n## Temporary refusals\n")
+	_, section, _ := strings.Cut(string(must[[]byte](t)(os.ReadFile("../../docs/reference/clustering.md"))), "\n## Temporary refusals\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var documented, accepted []string
 	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(section, -1) {
