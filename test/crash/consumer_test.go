@@ -40,7 +40,7 @@ func (c *confirmer) work(ctx context.Context, from jetstream.Consumer) {
 	}
 }
 
-// audit takes what is left and finds that nothing was skipped.
+// audit consumes the remaining messages and checks that none was skipped.
 func (c *confirmer) audit(t *testing.T, js jetstream.JetStream, last uint64) {
 	t.Helper()
 	confirmed := len(c.seqs)
@@ -62,7 +62,7 @@ func (c *confirmer) audit(t *testing.T, js jetstream.JetStream, last uint64) {
 
 // reader takes many messages at once and does not wait for its acknowledgements.
 type reader struct {
-	seqs map[uint64]bool // that it has had
+	seqs map[uint64]bool // delivered so far
 }
 
 // work consumes until the server is gone.
@@ -85,7 +85,7 @@ func (r *reader) work(ctx context.Context, from jetstream.Consumer) {
 	}
 }
 
-// audit takes what is left: every message was delivered at least once.
+// audit consumes the remaining messages and checks that each was delivered at least once.
 func (r *reader) audit(t *testing.T, js jetstream.JetStream, last uint64) {
 	t.Helper()
 	drain(t, js, "reader", func(seq uint64) { r.seqs[seq] = true })
@@ -94,7 +94,7 @@ func (r *reader) audit(t *testing.T, js jetstream.JetStream, last uint64) {
 	}
 }
 
-// drain takes what a consumer still has.
+// drain consumes and acknowledges all pending messages of a consumer.
 func drain(t *testing.T, js jetstream.JetStream, name string, each func(seq uint64)) {
 	t.Helper()
 	c, err := js.Consumer(t.Context(), "S", name)

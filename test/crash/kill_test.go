@@ -15,13 +15,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-const patience = 30 * time.Second
+const timeout = 30 * time.Second
 
-// A server that is killed under load has everything that it has acknowledged,
-// whether it syncs before it does or every two minutes: the same message under the
-// same sequence, each publisher's in its order, none twice, and no sequence is left
-// out. Consumers skip nothing, and have no message again whose acknowledgement was
-// confirmed. [J-60] [J-62] [J-67] [J-71]
+// A server that is killed under load keeps every acknowledged message, whether it syncs before each acknowledgement or
+// every two minutes: under the same sequence, in each publisher's order, without duplicates or gaps. Consumers skip
+// nothing, and redeliver no message whose acknowledgement was confirmed. [J-60] [J-62] [J-67] [J-71]
 func TestKill(t *testing.T) {
 	for _, sync := range []string{"always", "2m"} {
 		t.Run(sync, func(t *testing.T) {
@@ -46,7 +44,7 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// load is who works with a stream, over all lives of its server.
+// load is the clients of a stream, across all restarts of its server.
 type load struct {
 	publishers []*publisher
 	confirmer  *confirmer
@@ -55,17 +53,16 @@ type load struct {
 
 func newLoad() *load {
 	l := &load{confirmer: &confirmer{seqs: map[uint64]bool{}}, reader: &reader{seqs: map[uint64]bool{}}}
-	for who, window := range []int{1, 1, 1, 16, 100} { // one by one, or several on their way
+	for who, window := range []int{1, 1, 1, 16, 100} { // publishes in flight
 		l.publishers = append(l.publishers, &publisher{who: who, window: window})
 	}
 	return l
 }
 
-// work has everybody work until so many messages more are acknowledged, and kills
-// the server.
+// work runs all clients until acks more messages are acknowledged, and then kills the server.
 func (l *load) work(t *testing.T, srv harness.Server, acks int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	connect := func() jetstream.JetStream {
 		nc, err := harness.Dial(srv, nats.NoReconnect())
@@ -111,7 +108,7 @@ func (l *load) work(t *testing.T, srv harness.Server, acks int) {
 	wg.Wait()
 }
 
-// audit compares what there is with what everybody was promised.
+// audit compares the stream with what was acknowledged to each client.
 func (l *load) audit(t *testing.T, srv harness.Server) {
 	t.Helper()
 	js, err := jetstream.New(harness.Connect(t, srv))
@@ -154,7 +151,7 @@ func readAll(t *testing.T, s jetstream.Stream, count uint64) []jetstream.Msg {
 	}
 	var msgs []jetstream.Msg
 	for uint64(len(msgs)) < count {
-		batch, err := c.Fetch(int(min(1000, count-uint64(len(msgs)))), jetstream.FetchMaxWait(patience))
+		batch, err := c.Fetch(int(min(1000, count-uint64(len(msgs)))), jetstream.FetchMaxWait(timeout))
 		if err != nil {
 			t.Fatal(err)
 		}

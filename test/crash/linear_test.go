@@ -18,14 +18,13 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// entry is what a key of a bucket has: a revision of 0 is not known, because
-// whoever wrote it was never told.
+// entry is the state of a key. A revision of 0 is unknown, because the writer got no response.
 type entry struct {
 	value    string // "" for none
 	revision uint64
 }
 
-// call is what a client did with a key.
+// call is a client's operation on a key.
 type call struct {
 	key   string
 	write bool   // else a read
@@ -33,15 +32,14 @@ type call struct {
 	last  uint64 // the revision that a write expects, 0 for any
 }
 
-// answer is what became of it.
-type answer struct {
+// outcome is the result of a call.
+type outcome struct {
 	entry
 	refused bool // the write's expectation was wrong
-	unknown bool // no answer came
+	unknown bool // no response came
 }
 
-// bucket is a bucket as a client may believe it to be: one key after the other,
-// each operation at one moment between its beginning and its end.
+// bucket is the sequential model of a key-value bucket. Each key is checked separately.
 var bucket = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) (keys [][]porcupine.Operation) {
 		at := make(map[string]int)
@@ -55,13 +53,12 @@ var bucket = porcupine.NondeterministicModel{
 		return keys
 	},
 	Init:              func() []any { return []any{entry{}} },
-	Step:              func(state, input, output any) []any { return next(state.(entry), input.(call), output.(answer)) },
+	Step:              func(state, input, output any) []any { return next(state.(entry), input.(call), output.(outcome)) },
 	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v -> %+v", input, output) },
 }
 
-// next returns what a key may have after a call with its answer, nothing if that
-// answer is impossible.
-func next(e entry, c call, a answer) []any {
+// next returns the possible states of a key after a call with an outcome, or none if that outcome is impossible.
+func next(e entry, c call, a outcome) []any {
 	fits := c.last == 0 || e.revision == 0 && e.value != "" || e.revision == c.last
 	switch {
 	case !c.write:
@@ -82,9 +79,8 @@ func next(e entry, c call, a answer) []any {
 	return []any{entry{c.value, a.revision}}
 }
 
-// A bucket is linearizable, although its server is killed again and again:
-// whatever several clients write, compare and swap, delete and read at once, there
-// is an order of it all that explains every answer. [J-60] [J-51]
+// A bucket is linearizable although its server is killed repeatedly: some sequential order of the clients' concurrent
+// puts, updates, deletes and gets explains every response. [J-60] [J-51]
 func TestLinearizable(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -93,7 +89,7 @@ func TestLinearizable(t *testing.T) {
 	lives := max(*kills/4, 1)
 	for life := range lives {
 		srv := harness.StartBinary(t, config)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		var wg sync.WaitGroup
 		for client := range 5 {
 			js, err := jetstream.New(dial(t, srv))
@@ -116,8 +112,8 @@ func TestLinearizable(t *testing.T) {
 	h.judge(t)
 }
 
-// useBucket has a client on each server use a bucket with three copies, whose leader answers all reads, until
-// judge is called.
+// useBucket has a client on each server use a bucket with three replicas, whose leader answers all reads, until judge
+// is called.
 func (x *trio) useBucket(seed uint64) (judge func()) {
 	x.t.Helper()
 	x.create(jetstream.StreamConfig{Name: "KV_b", Subjects: []string{"$KV.b.>"}, Replicas: 3, MaxMsgsPerSubject: 3})
@@ -157,7 +153,7 @@ type history struct {
 	all []porcupine.Operation
 }
 
-// judge looks for an order of all operations that explains their answers.
+// judge looks for an order of all operations that explains their responses.
 func (h *history) judge(t *testing.T) {
 	t.Helper()
 	result, info := porcupine.CheckOperationsVerbose(bucket.ToModel(), h.all, time.Minute)
@@ -168,13 +164,13 @@ func (h *history) judge(t *testing.T) {
 	case result == porcupine.Illegal:
 		file := t.ArtifactDir() + "/history.html"
 		t.Errorf("no order explains the answers; see %s (%v)", file, porcupine.VisualizePath(bucket.ToModel(), info, file))
-	case !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(answer).refused }):
+	case !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(outcome).refused }):
 		t.Error("no write was refused: the clients did not meet")
 	}
 }
 
 const (
-	// keyAge is for how long the same three keys are used: the search takes longer the more there is of one.
+	// keyAge is how long the same three keys are used. The search slows down with the length of a key's history.
 	keyAge = time.Second
 	// callPace is how long a client waits between two calls.
 	callPace = time.Millisecond
@@ -216,23 +212,23 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 }
 
 // do makes the call.
-func (c call) do(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue) (a answer) {
+func (c call) do(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue) (a outcome) {
 	var err error
 	switch {
 	case !c.write:
 		var e jetstream.KeyValueEntry
 		if e, err = kv.Get(ctx, c.key); err == nil {
-			return answer{entry: entry{string(e.Value()), e.Revision()}}
+			return outcome{entry: entry{string(e.Value()), e.Revision()}}
 		}
 		if errors.Is(err, jetstream.ErrKeyNotFound) {
-			return answer{}
+			return outcome{}
 		}
-	case c.value == "": // as kv.Delete does it, which does not tell the revision
+	case c.value == "": // like kv.Delete, which does not return the revision
 		m := nats.NewMsg("$KV.b." + c.key)
 		m.Header.Set("KV-Operation", "DEL")
 		var ack *jetstream.PubAck
 		if ack, err = js.PublishMsg(ctx, m); err == nil {
-			return answer{entry: entry{"", ack.Sequence}}
+			return outcome{entry: entry{"", ack.Sequence}}
 		}
 	case c.last == 0:
 		a.revision, err = kv.Put(ctx, c.key, []byte(c.value))

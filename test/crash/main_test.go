@@ -1,5 +1,5 @@
-// Package crash_test kills servers with streams, again and again, and looks for
-// what was promised: what was acknowledged is there, in order, once. [J-60]
+// Package crash_test kills JetStream servers repeatedly and checks that each acknowledged message is stored once and
+// in order. [J-60]
 package crash_test
 
 import (

@@ -9,10 +9,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// publisher publishes numbered messages, and remembers what it was told.
+// publisher publishes numbered messages and records their acknowledgements.
 type publisher struct {
 	who    int
-	window int // messages on their way at once
+	window int // messages in flight
 
 	// acks are the sequences of the messages, by number, that are acknowledged.
 	acks []uint64
@@ -64,8 +64,7 @@ func (p *publisher) work(ctx context.Context, js jetstream.JetStream, acked chan
 	}
 }
 
-// audit finds everything that was acknowledged, in order and once, and returns how
-// many that are.
+// audit checks that each acknowledged message is stored once and in order, and returns their number.
 func (p *publisher) audit(t *testing.T, have []stored) int {
 	t.Helper()
 	if len(p.acks) == 0 {

@@ -9,13 +9,13 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A pull waits, with heartbeats to tell for how long, when its leader is killed. The next leader tells it
-// to ask again. [JC-48] [JC-52]
+// A pull with idle heartbeats is waiting when its leader is killed. The next leader ends it with "Leadership Change".
+// [JC-48] [JC-52]
 func TestPullOutlivesAKilledLeader(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t, "2m")
 	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
-	x.whole()
+	x.awaitCurrent()
 	c, err := s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy})
 	if err != nil {
 		t.Fatal(err)

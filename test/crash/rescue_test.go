@@ -37,8 +37,8 @@ func (x *trio) expect(success bool, input string, args, words []string) {
 	}
 }
 
-// expectOnlyLeaderAnswers asks about stream S on each server. While it has a leader no other copy may answer,
-// also not one whose server is about to get the list of streams anew: it may lack messages. [JC-21]
+// expectOnlyLeaderAnswers requests the info of stream S on each server. While it has a leader no follower may respond,
+// not even one whose server is about to rejoin the meta group: it may lack messages. [JC-21]
 func (x *trio) expectOnlyLeaderAnswers() {
 	x.t.Helper()
 	for i, js := range x.near {
@@ -49,7 +49,7 @@ func (x *trio) expectOnlyLeaderAnswers() {
 			continue
 		}
 		if c := s.CachedInfo().Cluster; c.Leader != "" && c.LeaderSince == nil {
-			x.t.Fatalf("on N%d a copy answers that follows %s", i+1, c.Leader)
+			x.t.Fatalf("on N%d a replica answers that follows %s", i+1, c.Leader)
 		}
 	}
 }
@@ -87,9 +87,8 @@ func (x *trio) complete(groups int) bool {
 	return true
 }
 
-// Two of three servers are gone for good, and with them the majority of a stream's copies and of those
-// who keep the list of streams. The third one goes on when an operator says so. When the others
-// come back after all there is one truth, and what they had is kept.
+// Two of three servers are lost, and with them the quorum of a stream and of the meta group. The third continues once
+// an operator rescues it. When the others return after all, they follow it and quarantine their old files.
 func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t, "always")
@@ -99,9 +98,9 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		defer cancel()
 		return f(ctx) == nil
 	}
-	create := func(name string, copies int) func(context.Context) error {
+	create := func(name string, replicas int) func(context.Context) error {
 		return func(ctx context.Context) error {
-			_, err := x.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{strings.ToLower(name) + ".>"}, Replicas: copies})
+			_, err := x.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{strings.ToLower(name) + ".>"}, Replicas: replicas})
 			return err
 		}
 	}
@@ -119,7 +118,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		}
 	}
 	publish(20)
-	x.whole()
+	x.awaitCurrent()
 	x.expect(true, "", nil, []string{"Nothing needs to be rescued: everything has a leader"})
 	x.expect(false, "", []string{"S"}, []string{"stream S of account $G needs no rescue: it has a leader"})
 	x.expect(false, "", []string{"NONE"}, []string{`no server that responds has a replica of stream "NONE"`, "--dry-run"})
@@ -132,14 +131,14 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	})
 	x.expect(false, "no\n", nil, []string{"the meta group: N1 continues", "missing are N2 and N3", "nothing was changed", "--yes"})
 	if try(func(ctx context.Context) error { _, err := x.js.Publish(ctx, "s.x", nil); return err }) {
-		t.Fatal("the stream goes on by itself")
+		t.Fatal("the stream continues by itself")
 	}
 	x.expect(true, "yes\n", []string{"S"}, []string{"stream S of account $G: N1 leads"})
 	publish(20)
 	x.expect(true, "", []string{"--yes"}, []string{"the meta group: N1 leads", "stream EMPTY of account $G: N1 leads"})
 	harness.Until(t, "streams can be made", func() bool { return try(create("NEW", 1)) })
 	if _, err := x.js.Publish(ctx, "empty.x", nil); err != nil {
-		t.Errorf("an empty stream does not go on: %v", err)
+		t.Errorf("an empty stream does not continue: %v", err)
 	}
 
 	for i := 1; i < 3; i++ {
@@ -159,7 +158,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		}
 	}
 	harness.Kill(t, x.servers[0]) // the others have everything
-	harness.Until(t, "the others go on", func() bool {
+	harness.Until(t, "the others continue", func() bool {
 		return try(create("LAST", 2)) && try(func(ctx context.Context) error { _, err := x.js.Publish(ctx, "s.x", []byte("last")); return err })
 	})
 	x.audit()

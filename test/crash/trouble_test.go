@@ -14,14 +14,13 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// trouble is something that happens to one server of three, whose number it is told. It returns
-// when that is over.
+// trouble is a fault of one server of three. make injects it into server i and returns when it is over.
 type trouble struct {
 	what string
 	make func(x *trio, i int, rng *rand.Rand)
 }
 
-// oldCopy is a trouble that servers notice when the copy is older than a second.
+// oldCopy is a trouble that the servers notice if the restored disk is more than a second old.
 const oldCopy = "gets back an old copy of its disk"
 
 var troubles = []trouble{
@@ -51,7 +50,7 @@ var troubles = []trouble{
 			i := (first + n) % len(x.servers)
 			x.servers[i].Stop(x.t)
 			x.servers[i] = harness.StartBinary(x.t, x.configs[i])
-			x.whole()
+			x.awaitCurrent()
 		}
 	}},
 	{"loses its links", func(x *trio, i int, _ *rand.Rand) { x.routes[i].Cut() }},
@@ -61,8 +60,8 @@ var troubles = []trouble{
 	{oldCopy, func(x *trio, i int, _ *rand.Rand) {
 		old := x.t.TempDir()
 		x.restart(i, func() { x.copy(x.dirs[i], old) })
-		x.whole()
-		x.progress("after the copy was made")
+		x.awaitCurrent()
+		x.progress("after the disk was copied")
 		x.restart(i, func() {
 			x.remove(i)
 			x.copy(old, x.dirs[i])
@@ -80,10 +79,10 @@ var troubles = []trouble{
 	}},
 }
 
-// Whatever happens to one server of three at a time, a stream with three copies takes messages, and
-// keeps what it has acknowledged; and a bucket with three copies is linearizable for clients on all servers.
-// [JC-43] [JC-44] [JC-80] [JC-81]
-func TestCopiesOutliveTrouble(t *testing.T) {
+// Whatever happens to one server of three at a time, a stream with three replicas takes messages, and keeps what it
+// has acknowledged; and a bucket with three replicas is linearizable for clients on all servers. [JC-43] [JC-44]
+// [JC-80] [JC-81]
+func TestReplicasOutliveTrouble(t *testing.T) {
 	from, _ := testutil.Seeds(1)
 	for seed := from; seed < from+uint64(max(*kills/20, 1)); seed++ {
 		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) { makeTrouble(t, seed) })
@@ -98,15 +97,15 @@ func makeTrouble(t *testing.T, seed uint64) {
 	judgeBucket := x.useBucket(seed)
 	for _, n := range rng.Perm(len(troubles)) {
 		if seed%2 == 1 && troubles[n].what == oldCopy {
-			continue // nobody remembers what this one has not synced yet
+			continue // no other server remembers what this one has not synced yet
 		}
 		x.progress("by all servers")
-		x.whole()
+		x.awaitCurrent()
 		i := rng.IntN(len(x.servers))
 		t.Logf("after %d messages N%d %s", x.acked.Load(), i+1, troubles[n].what)
 		troubles[n].make(x, i, rng)
 	}
-	x.whole()
+	x.awaitCurrent()
 	stop()
 	judgeBucket()
 	x.audit()

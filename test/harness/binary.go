@@ -15,9 +15,8 @@ import (
 	"time"
 )
 
-// Main runs the tests of a package and removes what was built for them. It is
-// the TestMain of each package that starts servers. A test may have started the
-// program to be a [Crowd].
+// Main runs the tests of a package and removes what was built for them. It is the TestMain of each package that starts
+// servers. If the process was started for a [Crowd], Main runs that instead.
 func Main(m *testing.M) {
 	if task := os.Getenv(crowdVariable); task != "" {
 		if err := beCrowd(task); err != nil {
@@ -136,7 +135,7 @@ func (p *process) Done() <-chan struct{} { return p.done }
 func (p *process) Embedded() bool        { return false }
 func (p *process) Log() string           { return p.log.String() }
 
-// Reload writes the configuration file anew and sends the signal for it. [C-15]
+// Reload rewrites the configuration file and sends SIGHUP. [C-15]
 func (p *process) Reload(t testing.TB, config string) {
 	t.Helper()
 	write(t, p.config, complete(config))
@@ -162,9 +161,9 @@ func (p *process) Stop(t testing.TB) {
 	}
 	select {
 	case <-p.done:
-	case <-time.After(patience):
-		t.Errorf("the server did not stop within %v", patience)
-		p.signal(t, syscall.SIGQUIT) // its log then says what all goroutines do
+	case <-time.After(timeout):
+		t.Errorf("the server did not stop within %v", timeout)
+		p.signal(t, syscall.SIGQUIT) // makes it log the stacks of all goroutines
 		<-p.done
 	}
 }
@@ -200,7 +199,7 @@ func first(urls []string) string {
 	return urls[0]
 }
 
-// write makes a file of a test.
+// write writes a file or fails the test.
 func write(t testing.TB, name, text string) {
 	t.Helper()
 	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
@@ -237,8 +236,7 @@ func (b *logBuffer) String() string {
 	return b.buf.String()
 }
 
-// Kill ends a server as a crash would, and waits until it is gone: nothing of it
-// gets to finish anything. Only the binary can be killed.
+// Kill ends a server with SIGKILL and waits until it has exited. Only the binary can be killed.
 func Kill(t testing.TB, srv Server) {
 	t.Helper()
 	p, ok := srv.(*process)
@@ -249,8 +247,7 @@ func Kill(t testing.TB, srv Server) {
 	<-p.done
 }
 
-// Pause stops a server as a debugger or an overloaded machine does, until resume is called or the
-// test ends.
+// Pause freezes a server with SIGSTOP until resume is called or the test ends.
 func Pause(t testing.TB, srv Server) (resume func()) {
 	t.Helper()
 	p, ok := srv.(*process)

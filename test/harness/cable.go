@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// Cable is a way to a server that can be cut.
+// Cable is a TCP proxy in front of a server. It can cut, stall, slow down or silently drop the traffic.
 type Cable struct {
 	listener net.Listener
 	to       string // the address of the server
 
 	mu    sync.Mutex // guards the fields below
 	ends  []net.Conn
-	muted bool          // what is sent gets nowhere, and nobody is told
-	delay time.Duration // of each piece that is sent
+	muted bool          // data is dropped while the connections stay open
+	delay time.Duration // of each write
 
 	holdAt   []byte        // see Hold
 	released chan struct{} // nil while nothing is held
 }
 
-// NewCable lays a cable to an address, where nobody has to listen yet.
+// NewCable starts a proxy to an address, which need not be listening yet.
 func NewCable(t testing.TB, to string) *Cable {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -62,14 +62,14 @@ func (c *Cable) accept() {
 	}
 }
 
-// carry brings what one end sends to the other.
+// carry copies data in one direction.
 func (c *Cable) carry(from, to net.Conn) {
 	_, _ = io.Copy(lossy{to, c}, from) // ends with either connection
 	_ = from.Close()
 	_ = to.Close()
 }
 
-// lossy is the end of a cable that may be dead.
+// lossy is a writer that applies the cable's faults.
 type lossy struct {
 	to    net.Conn
 	cable *Cable
@@ -92,15 +92,15 @@ func (l lossy) Write(b []byte) (int, error) {
 	return l.to.Write(b)
 }
 
-// Slow holds back each piece of up to 32 KB that is sent from now on, and all behind it. 0 ends that.
+// Slow delays each further write of up to 32 KB, and so everything behind it. A delay of 0 ends that.
 func (c *Cable) Slow(delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.delay = delay
 }
 
-// Hold stalls each direction of each connection at the first piece that contains a text, until Release
-// is called. Nothing is lost, and the other connections go on.
+// Hold stalls each direction of each connection at the first piece that contains a text, until Release is called.
+// Nothing is lost, and the other connections continue.
 func (c *Cable) Hold(text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,14 +119,14 @@ func (c *Cable) Release() {
 	}
 }
 
-// Mute loses from now on what is sent, while both ends believe in the connection.
+// Mute drops all further data, while the connections stay open at both ends.
 func (c *Cable) Mute() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.muted = len(c.ends) > 0
 }
 
-// Cut ends the connections. Whoever dials again gets a new one.
+// Cut closes the connections. The cable still accepts new ones.
 func (c *Cable) Cut() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,8 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Connect connects a client that leaves with the test. Errors that nobody asked
-// for are only logged.
+// Connect connects a client that is closed when the test ends. Asynchronous errors are ignored.
 func Connect(t testing.TB, srv Server, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	return ConnectTo(t, srv.URL(), options...)
@@ -29,10 +28,9 @@ func ConnectTo(t testing.TB, url string, options ...nats.Option) *nats.Conn {
 	return nc
 }
 
-// Dial is nats.Connect with the patience of a test. On a busy machine so much
-// time may pass between a client's CONNECT and its PING, which the library
-// writes one after the other, that the server's first PING comes before the
-// PONG. The library takes that for an error, and Dial tries again.
+// Dial is nats.Connect with the tests' timeout. The client library writes CONNECT and PING separately, and on a busy
+// host the server's first PING may then arrive before the PONG. The client library treats that as an error, so Dial
+// retries.
 func Dial(srv Server, options ...nats.Option) (*nats.Conn, error) {
 	return DialTo(srv.URL(), options...)
 }
@@ -40,7 +38,7 @@ func Dial(srv Server, options ...nats.Option) (*nats.Conn, error) {
 // DialTo is Dial for another of a server's listeners.
 func DialTo(url string, options ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{
-		nats.Timeout(patience),
+		nats.Timeout(timeout),
 		nats.MaxReconnects(0),
 		nats.SyncQueueLen(16 << 10), // half a million by default, 4 MB each
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
@@ -80,7 +78,7 @@ func QueueSubscribe(t testing.TB, nc *nats.Conn, subject, queue string) *nats.Su
 // processed it, and what was queued for this client before is here.
 func Flush(t testing.TB, nc *nats.Conn) {
 	t.Helper()
-	if err := nc.FlushTimeout(patience); err != nil {
+	if err := nc.FlushTimeout(timeout); err != nil {
 		t.Fatalf("flush: %v", err)
 	}
 }
@@ -106,7 +104,7 @@ func PublishMsg(t testing.TB, nc *nats.Conn, m *nats.Msg) {
 // Next waits for the next message.
 func Next(t testing.TB, sub *nats.Subscription) *nats.Msg {
 	t.Helper()
-	m, err := sub.NextMsg(patience)
+	m, err := sub.NextMsg(timeout)
 	if err != nil {
 		t.Fatalf("next message on %q: %v", sub.Subject, err)
 	}
@@ -143,14 +141,13 @@ func Reaches(t testing.TB, from, to *nats.Conn, subject string) {
 // again is how long a message may take before it is sent once more.
 const again = 50 * time.Millisecond
 
-// Nothing checks that no message is there or on its way. Publishers must have
-// been flushed: then what they sent is queued for nc before the PONG that
-// Nothing asks for.
+// Nothing checks that no message is pending or in flight. Publishers must have been flushed, so that their messages
+// are queued for nc ahead of the PONG that Nothing waits for.
 func Nothing(t testing.TB, nc *nats.Conn, sub *nats.Subscription) {
 	t.Helper()
 	Flush(t, nc)
 	if n, _, err := sub.Pending(); err != nil || n != 0 {
-		m, nextErr := sub.NextMsg(patience)
+		m, nextErr := sub.NextMsg(timeout)
 		if nextErr != nil {
 			t.Fatalf("subscription %q: %d messages pending, want none (%v, %v)", sub.Subject, n, err, nextErr)
 		}
@@ -158,8 +155,7 @@ func Nothing(t testing.TB, nc *nats.Conn, sub *nats.Subscription) {
 	}
 }
 
-// Respond answers each request with what answer makes of it, until the test
-// ends.
+// Respond responds to each request with the result of answer, until the test ends.
 func Respond(t testing.TB, nc *nats.Conn, subject string, answer func(m *nats.Msg) []byte) {
 	t.Helper()
 	_, err := nc.Subscribe(subject, func(m *nats.Msg) {
@@ -173,17 +169,17 @@ func Respond(t testing.TB, nc *nats.Conn, subject string, answer func(m *nats.Ms
 	Flush(t, nc)
 }
 
-// Request sends a request and waits for its answer.
+// Request sends a request and waits for its response.
 func Request(t testing.TB, nc *nats.Conn, subject, data string) *nats.Msg {
 	t.Helper()
-	m, err := nc.Request(subject, []byte(data), patience)
+	m, err := nc.Request(subject, []byte(data), timeout)
 	if err != nil {
 		t.Fatalf("request %q: %v", subject, err)
 	}
 	return m
 }
 
-// RequestJSON is Request with an answer in JSON.
+// RequestJSON is Request with a response in JSON.
 func RequestJSON(t testing.TB, nc *nats.Conn, subject, data string, into any) {
 	t.Helper()
 	m := Request(t, nc, subject, data)
@@ -241,7 +237,7 @@ type ConnInfo struct {
 	TLSVersion    string   `json:"tls_version"`
 }
 
-// Connz reads /connz; query is what stands behind the question mark.
+// Connz reads /connz with a URL query.
 func Connz(t testing.TB, srv Server, query string) []ConnInfo {
 	t.Helper()
 	var page struct {

@@ -24,7 +24,7 @@ func CPU(t testing.TB, srv Server) time.Duration {
 	if err != nil {
 		t.Skipf("no figures of processes: %v", err)
 	}
-	// Behind the name, in parentheses, user and system time are fields 12 and 13.
+	// User and system time are fields 12 and 13 after the name, which is in parentheses.
 	_, rest, _ := strings.Cut(string(text), ") ")
 	f := strings.Fields(rest)
 	if len(f) < 13 {

@@ -13,14 +13,14 @@ import (
 	"time"
 )
 
-// crowdVariable tells a test's program that it is to be a crowd, with what it needs to know.
+// crowdVariable makes a test binary run as a crowd, and holds the crowd's parameters.
 const crowdVariable = "MIDGE_TEST_CROWD"
 
-// Crowd is many clients that connect to a server from a process of their own, so that neither
-// their work nor their files are the test's.
+// Crowd is many clients that connect to a server from a separate process, so that their CPU time and file descriptors
+// are not the test's.
 type Crowd struct {
 	Clients  int
-	Messages int // a second that all of them together send, each to another client
+	Messages int // per second from all clients together, each to another client
 }
 
 // Start connects all clients, each with a subscription, and returns when the server knows them.
@@ -56,7 +56,7 @@ func (c Crowd) Start(t testing.TB, srv Server) {
 	}
 }
 
-// beCrowd returns the crowd's process. It ends when the test closes its input.
+// beCrowd is the main function of the crowd's process. It returns when the test closes its input.
 func beCrowd(task string) error {
 	var addr string
 	var c Crowd
@@ -73,7 +73,7 @@ func beCrowd(task string) error {
 	fmt.Fprintln(os.Stdout, "connected")
 	gone := make(chan struct{})
 	go func() {
-		io.Copy(io.Discard, os.Stdin) // any end of it is the end
+		io.Copy(io.Discard, os.Stdin) // EOF or an error: both end the crowd
 		close(gone)
 	}()
 	return c.talk(conns, gone)
@@ -81,7 +81,7 @@ func beCrowd(task string) error {
 
 // joinCrowd connects a client, and answers the server's pings as long as it is there.
 func joinCrowd(addr string, i int) (net.Conn, error) {
-	nc, err := net.DialTimeout("tcp", addr, patience)
+	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func joinCrowd(addr string, i int) (net.Conn, error) {
 
 // talk sends messages from one client to the next until the test is over.
 func (c Crowd) talk(conns []net.Conn, gone <-chan struct{}) error {
-	const ticks = 100 // a second
+	const ticks = 100 // per second
 	tick := time.NewTicker(time.Second / ticks)
 	defer tick.Stop()
 	for n := 0; ; {

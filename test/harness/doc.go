@@ -23,7 +23,7 @@
 //	                 NATS server will do, which is how a scenario is proved
 //	                 against another one.
 //	MIDGE_TEST_ONLY  "binary" or "embedded", to run only that half.
-//	MIDGE_TEST_PEERS folders with nats-servers to test with, as in PATH, before
+//	MIDGE_TEST_PEERS directories with nats-servers to test with, as in PATH, before
 //	                 those that are installed.
 //	MIDGE_SKIP_TOOLS     skips the tests that need other programs, installed or not.
 //	MIDGE_REQUIRE_TOOLS  fails the tests whose programs are missing.

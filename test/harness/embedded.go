@@ -48,10 +48,10 @@ func StartEmbedded(t testing.TB, config string) Server {
 		e.Stop(t)
 		showLog(t, e)
 	})
-	if !e.srv.ReadyForConnections(patience) {
+	if !e.srv.ReadyForConnections(timeout) {
 		t.Fatalf("the server did not start: %v", e.srv.StartError())
 	}
-	e.ports = *e.srv.PortsInfo(patience)
+	e.ports = *e.srv.PortsInfo(timeout)
 	return e
 }
 
@@ -64,7 +64,7 @@ func Run(t testing.TB, opts *server.Options) *server.Server {
 	}
 	s.Start()
 	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(patience) {
+	if !s.ReadyForConnections(timeout) {
 		t.Fatalf("%q is not ready: %v", opts.ServerName, s.StartError())
 	}
 	return s
@@ -80,7 +80,7 @@ func (e *embedded) Done() <-chan struct{} { return e.done }
 func (e *embedded) Embedded() bool        { return true }
 func (e *embedded) Log() string           { return e.log.String() }
 
-// Reload writes the configuration file anew and has the server read it.
+// Reload rewrites the configuration file and has the server read it.
 func (e *embedded) Reload(t testing.TB, config string) {
 	t.Helper()
 	write(t, e.config, complete(config))
@@ -98,8 +98,8 @@ func (e *embedded) Stop(t testing.TB) {
 	e.ending.Do(func() { go e.srv.Shutdown() })
 	select {
 	case <-e.done:
-	case <-time.After(patience):
-		t.Errorf("the server did not stop within %v", patience)
+	case <-time.After(timeout):
+		t.Errorf("the server did not stop within %v", timeout)
 	}
 }
 
@@ -113,11 +113,11 @@ func InProcess(srv Server) (nats.Option, bool) {
 	return nats.InProcessServer(e.srv), true
 }
 
-// newLogger returns a logger that writes each line to buf with its level in brackets, as the
-// binary does. Tests read buf, which unlike a logtest.Log never drops lines.
+// newLogger returns a logger that writes each line to buf with its level in brackets, as the binary does. Tests read
+// buf, which unlike a testutil.Log never drops lines.
 func newLogger(buf *logBuffer) *testutil.Log {
 	return &testutil.Log{Also: func(line string) {
 		level, text, _ := strings.Cut(line, " ")
-		_, _ = fmt.Fprintf(buf, "[%s] %s\n", level, strings.TrimRight(text, "\n")) // a buffer takes everything
+		_, _ = fmt.Fprintf(buf, "[%s] %s\n", level, strings.TrimRight(text, "\n")) // writing to a buffer cannot fail
 	}}
 }

@@ -20,9 +20,8 @@ const (
 	CurrentNATS = "2.15"
 )
 
-// Peer returns the path of a nats-server of a release, such as "2.9". Without
-// one the test ends as [Missing] says. [PeerFolders] says where it
-// looks; what the file is called says nothing, its --version does.
+// Peer returns the path of a nats-server of a release, such as "2.9". Without one the test ends as [Missing] says.
+// [PeerFolders] says where it looks; the release is taken from --version, not from the file name.
 func Peer(t testing.TB, release string) string {
 	t.Helper()
 	needTool(t, "nats-server "+release)
@@ -46,29 +45,28 @@ var peers struct {
 	byRelease map[string]string // paths
 }
 
-// PeerFolders returns the folders in which Peer looks for programs called
-// nats-server or nats-server-something: those in MIDGE_TEST_PEERS, where
-// .ci/peers puts them, and PATH.
+// PeerFolders returns the directories in which Peer looks for programs called nats-server or nats-server-something:
+// those in MIDGE_TEST_PEERS, where .ci/peers puts them, and PATH.
 func PeerFolders() []string {
-	folders := filepath.SplitList(os.Getenv("MIDGE_TEST_PEERS"))
+	dirs := filepath.SplitList(os.Getenv("MIDGE_TEST_PEERS"))
 	if cache, err := os.UserCacheDir(); err == nil {
-		folders = append(folders, filepath.Join(cache, "midge-peers"))
+		dirs = append(dirs, filepath.Join(cache, "midge-peers"))
 	}
-	folders = append(folders, filepath.SplitList(os.Getenv("PATH"))...)
-	return append(folders, "/usr/sbin") // Debian's place, which is not in everybody's PATH
+	dirs = append(dirs, filepath.SplitList(os.Getenv("PATH"))...)
+	return append(dirs, "/usr/sbin") // Debian's place, which is not in everybody's PATH
 }
 
 // versionLine is what nats-server --version prints.
 var versionLine = regexp.MustCompile(`^nats-server: v(\d+\.\d+)\.\d+`)
 
-// findPeers returns the first nats-server of each release in folders.
-func findPeers(folders []string) map[string]string {
+// findPeers returns the first nats-server of each release in directories.
+func findPeers(dirs []string) map[string]string {
 	found := make(map[string]string)
 	var seen []string
-	for _, folder := range folders {
-		names, err := filepath.Glob(filepath.Join(folder, "nats-server*"))
+	for _, dir := range dirs {
+		names, err := filepath.Glob(filepath.Join(dir, "nats-server*"))
 		if err != nil {
-			continue // a folder whose name is a malformed pattern
+			continue // a directory whose name is a malformed pattern
 		}
 		for _, name := range names {
 			file, err := filepath.EvalSymlinks(name)
@@ -86,7 +84,7 @@ func findPeers(folders []string) map[string]string {
 
 // releaseOf asks a program for its release; "" if it is no nats-server.
 func releaseOf(file string) string {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, file, "--version").Output()
 	if m := versionLine.FindSubmatch(out); err == nil && m != nil {

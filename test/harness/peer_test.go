@@ -7,17 +7,16 @@ import (
 	"testing"
 )
 
-// A peer is known by what it says of itself, not by its name, and the first
-// folder wins.
+// A peer is identified by its --version, not by its name, and the first directory wins.
 func TestFindPeers(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
-	program := func(folder, name, version string) string {
-		path := filepath.Join(folder, name)
-		if err := os.MkdirAll(folder, 0o755); err != nil {
+	program := func(parent, name, version string) string {
+		path := filepath.Join(parent, name)
+		if err := os.MkdirAll(parent, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(path, fmt.Appendf(nil, "#!/bin/sh\necho '%s'\n", version), 0o755); err != nil {

@@ -16,7 +16,7 @@ type headerDialer string
 
 // Dial connects and sends the header.
 func (h headerDialer) Dial(network, address string) (net.Conn, error) {
-	nc, err := net.DialTimeout(network, address, patience)
+	nc, err := net.DialTimeout(network, address, timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -29,8 +29,7 @@ type Server interface {
 	Reload(t testing.TB, config string)
 	// LameDuck starts lame duck mode and does not wait for its end.
 	LameDuck(t testing.TB)
-	// Stop ends the server as an operator would, and waits until it is gone.
-	// Stopping twice is the same as once.
+	// Stop shuts the server down gracefully and waits until it has exited. It is idempotent.
 	Stop(t testing.TB)
 	// Done is closed when the server is gone.
 	Done() <-chan struct{}
@@ -85,8 +84,7 @@ func StartAny(t testing.TB, config string) Server {
 	return StartEmbedded(t, config)
 }
 
-// A listener of the server itself stands at the start of a line; that of a
-// cluster does not.
+// The server's own listeners are at the start of a line, unlike those inside a block.
 var (
 	hasListen = regexp.MustCompile(`(?m)^listen:`)
 	hasHTTP   = regexp.MustCompile(`(?m)^http:`)
@@ -106,8 +104,8 @@ func complete(config string) string {
 	return b.String()
 }
 
-// Needs skips a test, out loud, on a server older than the feature: scenarios
-// are also run against other servers than midge.
+// Needs skips a test, with a visible message, on a server older than the feature: scenarios are also run against other
+// servers than midge.
 func Needs(t testing.TB, srv Server, version, feature string) {
 	t.Helper()
 	have := ReadInfo(t, srv).Version

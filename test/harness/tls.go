@@ -30,7 +30,7 @@ type Authority struct {
 	Pool *x509.CertPool
 }
 
-// NewAuthority makes an authority; its files go with the test.
+// NewAuthority creates an authority. Its files are removed when the test ends.
 func NewAuthority(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{dir: t.TempDir(), Pool: x509.NewCertPool()}

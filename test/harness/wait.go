@@ -8,30 +8,30 @@ import (
 	"time"
 )
 
-// patience is how long anything may take before a test gives up. It is no
-// measure: what is expected is there long before, on any machine.
-const patience = 20 * time.Second
+// timeout is how long anything may take before a test gives up. It only catches hangs: on any host, what a test waits
+// for happens much sooner.
+const timeout = 20 * time.Second
 
-// pace is how often a condition is looked at that nobody signals.
+// pace is the polling interval of Until and Within.
 const pace = 2 * time.Millisecond
 
-// Until waits for a condition, what in a failure's words.
+// Until polls until a condition holds. what describes the condition in the failure message.
 func Until(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	Within(t, patience, what, condition)
+	Within(t, timeout, what, condition)
 }
 
-// Within is Until for what takes its time, as where servers wait for others.
-func Within(t testing.TB, patience time.Duration, what string, condition func() bool) {
+// Within is Until with its own timeout, for slow conditions such as an election.
+func Within(t testing.TB, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(timeout)
 	tick := time.NewTicker(pace)
 	defer tick.Stop()
 	for !condition() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("waited %v in vain: %s", patience, what)
+			t.Fatalf("waited %v in vain: %s", timeout, what)
 		}
 	}
 }
@@ -42,8 +42,8 @@ func Receive[T any](t testing.TB, what string, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(patience):
-		t.Fatalf("waited %v in vain: %s", patience, what)
+	case <-time.After(timeout):
+		t.Fatalf("waited %v in vain: %s", timeout, what)
 		panic("unreachable")
 	}
 }
@@ -70,8 +70,8 @@ func Parallel(t testing.TB, n, width int, work func(i int) error) {
 	}
 }
 
-// NeedFiles skips a test, out loud, where a process may not open that many
-// files: both ends of every connection are one.
+// NeedFiles skips a test, with a visible message, if a process may not open n files. Each end of a connection takes
+// one.
 func NeedFiles(t testing.TB, n uint64) {
 	t.Helper()
 	var limit syscall.Rlimit

@@ -73,7 +73,7 @@ func OpenRoute(t testing.TB, srv Server) *Wire {
 
 func openSilent(t testing.TB, addr string) *Wire {
 	t.Helper()
-	nc, err := net.DialTimeout("tcp", addr, patience)
+	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
 		t.Fatalf("dial: %v", err)
 	}
@@ -81,8 +81,7 @@ func openSilent(t testing.TB, addr string) *Wire {
 	return &Wire{Conn: nc, r: bufio.NewReader(nc)}
 }
 
-// FirstAnswer returns what a port says, behind its INFO, to somebody who begins with hello;
-// "" if it closes without a word.
+// FirstAnswer sends hello to a port and returns the first line after the INFO, or "" if the server closes without one.
 func FirstAnswer(t testing.TB, port net.Addr, hello string) string {
 	t.Helper()
 	w := openSilent(t, port.String())
@@ -90,13 +89,13 @@ func FirstAnswer(t testing.TB, port net.Addr, hello string) string {
 	w.ReadInfo(t)
 	line, ok := w.Line(t)
 	if ok && line == "" {
-		t.Errorf("an empty line is the answer to %q", hello)
+		t.Errorf("an empty line is the response to %q", hello)
 	}
 	return line
 }
 
-// ReadInfo connects a moment to read a server's INFO, and waits until the server
-// has forgotten that, so that nobody counts it.
+// ReadInfo connects briefly to read a server's INFO. It waits until the server has closed that connection, so that no
+// test counts it.
 func ReadInfo(t testing.TB, srv Server) Info {
 	t.Helper()
 	w := OpenWire(t, srv)
@@ -105,8 +104,8 @@ func ReadInfo(t testing.TB, srv Server) Info {
 	return w.Info
 }
 
-// Send writes, with | for CRLF. A server that closes meanwhile is no failure
-// of the sender: what it said is still to be read.
+// Send writes text, with | for CRLF. It does not fail if the server closes meanwhile: the server's last lines can
+// still be read.
 func (w *Wire) Send(t testing.TB, text string) {
 	t.Helper()
 	w.SendBytes(t, []byte(strings.ReplaceAll(text, "|", "\r\n")))
@@ -115,11 +114,11 @@ func (w *Wire) Send(t testing.TB, text string) {
 // SendBytes writes exactly these bytes.
 func (w *Wire) SendBytes(t testing.TB, data []byte) {
 	t.Helper()
-	if err := w.SetWriteDeadline(time.Now().Add(patience)); err != nil {
+	if err := w.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 		return // closed already
 	}
 	if _, err := w.Write(data); isTimeout(err) {
-		t.Fatalf("the server took no more of %d bytes for %v", len(data), patience)
+		t.Fatalf("the server took no more of %d bytes for %v", len(data), timeout)
 	}
 }
 
@@ -127,12 +126,12 @@ func (w *Wire) SendBytes(t testing.TB, data []byte) {
 // connection.
 func (w *Wire) Line(t testing.TB) (line string, ok bool) {
 	t.Helper()
-	if err := w.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := w.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return "", false
 	}
 	line, err := w.r.ReadString('\n')
 	if isTimeout(err) {
-		t.Fatalf("nothing came for %v, only %q", patience, line)
+		t.Fatalf("nothing came for %v, only %q", timeout, line)
 	}
 	if err != nil {
 		return line, false
@@ -184,8 +183,7 @@ func (w *Wire) Rest(t testing.TB) []string {
 	}
 }
 
-// Alive checks that the connection still answers. Everything else that comes
-// first is given back.
+// Alive checks that the connection still responds to a PING, and returns the lines that precede the PONG.
 func (w *Wire) Alive(t testing.TB) []string {
 	t.Helper()
 	w.Send(t, "PING|")
@@ -203,13 +201,13 @@ func (w *Wire) Alive(t testing.TB) []string {
 	}
 }
 
-// ready waits until a server takes connections, and has forgotten this one:
-// ports are known before they are served.
+// ready waits until a server accepts connections and has closed the probing one. The ports file is written before the
+// ports are served.
 func ready(t testing.TB, srv Server) {
 	t.Helper()
 	var port int
 	Until(t, "the server accepts connections", func() bool {
-		nc, err := net.DialTimeout("tcp", srv.Addr(), patience)
+		nc, err := net.DialTimeout("tcp", srv.Addr(), timeout)
 		if err != nil {
 			return false
 		}
@@ -222,15 +220,15 @@ func ready(t testing.TB, srv Server) {
 	})
 }
 
-// Drained reads what is there until the end and returns its size.
+// Drained discards input until the connection ends and returns the number of bytes.
 func (w *Wire) Drained(t testing.TB) int64 {
 	t.Helper()
-	if err := w.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := w.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return 0
 	}
 	n, err := io.Copy(io.Discard, w.r)
 	if isTimeout(err) {
-		t.Fatalf("the connection did not end within %v", patience)
+		t.Fatalf("the connection did not end within %v", timeout)
 	}
 	return n
 }
@@ -252,7 +250,7 @@ func isTimeout(err error) bool {
 // Bytes reads exactly n bytes.
 func (w *Wire) Bytes(t testing.TB, n int) []byte {
 	t.Helper()
-	if err := w.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := w.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		t.Fatal(err)
 	}
 	data := make([]byte, n)

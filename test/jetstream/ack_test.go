@@ -15,7 +15,7 @@ import (
 // the account. A server uses the one that it is configured for, and understands
 // both. [J-36] [J-110]
 func TestAckForms(t *testing.T) {
-	const hashOfG = "szMpdrwD" // as the reference has it
+	const hashOfG = "szMpdrwD" // as in nats-server
 	for _, form := range []struct{ config, domain, prefix, other string }{
 		{"", "", "$JS.ACK.S.c.", "$JS.ACK._." + hashOfG + ".S.c."},
 		{"", "hub", "$JS.ACK.S.c.", "$JS.ACK.hub." + hashOfG + ".S.c."},
@@ -34,7 +34,7 @@ func TestAckForms(t *testing.T) {
 		if !ok || !strings.HasPrefix(numbers, "1.1.1.") {
 			t.Errorf("%+v: the message is to be acknowledged on %s", form, list[0].Reply())
 		}
-		must[*nats.Msg](t)(js.Conn().Request(form.other+numbers, nil, patience))
+		must[*nats.Msg](t)(js.Conn().Request(form.other+numbers, nil, timeout))
 		check(t, list[1].DoubleAck(ctx))
 		if i := must[*jetstream.ConsumerInfo](t)(c.Info(ctx)); i.AckFloor.Stream != 2 || i.NumAckPending != 0 {
 			t.Errorf("%+v: after both were acknowledged: %+v", form, i)
@@ -43,8 +43,8 @@ func TestAckForms(t *testing.T) {
 	}
 }
 
-// With ack all a message that is terminated ends those before it too, and an
-// interest stream lets them go. [J-43] [J-44]
+// With ack all, terminating a message also terminates the earlier ones, and an interest stream removes them. [J-43]
+// [J-44]
 func TestTermEndsAll(t *testing.T) {
 	ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)))
 	s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Retention: jetstream.InterestPolicy}))
@@ -53,7 +53,7 @@ func TestTermEndsAll(t *testing.T) {
 		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", nil))
 	}
 	third := fetch(t, c, 4)[2]
-	must[*nats.Msg](t)(js.Conn().Request(third.Reply(), []byte("+TERM"), patience))
+	must[*nats.Msg](t)(js.Conn().Request(third.Reply(), []byte("+TERM"), timeout))
 	if i := must[*jetstream.ConsumerInfo](t)(c.Info(ctx)); i.AckFloor.Stream != 3 || i.NumAckPending != 1 {
 		t.Errorf("the consumer is at %+v", i)
 	}
@@ -62,13 +62,13 @@ func TestTermEndsAll(t *testing.T) {
 	}
 }
 
-// flow has a push consumer ask how far its client is.
+// flow makes a push consumer send a flow control request.
 func flow(t *testing.T, nc *nats.Conn, prefix string) {
 	t.Helper()
 	js := must[nats.JetStreamContext](t)(nc.JetStream())
 	sub := harness.Subscribe(t, nc, "deliver")
 	must[*nats.ConsumerInfo](t)(js.AddConsumer("S", &nats.ConsumerConfig{
-		Name: "f", DeliverSubject: "deliver", FlowControl: true, Heartbeat: patience, AckPolicy: nats.AckNonePolicy,
+		Name: "f", DeliverSubject: "deliver", FlowControl: true, Heartbeat: timeout, AckPolicy: nats.AckNonePolicy,
 	}))
 	for range 3 {
 		must[*nats.PubAck](t)(js.Publish("s", make([]byte, 700<<10)))

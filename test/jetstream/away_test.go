@@ -12,7 +12,7 @@ import (
 )
 
 // awaitLog waits until a server has logged a text.
-func (s *sharedCluster) awaitLog(server int, text string) {
+func (s *jsCluster) awaitLog(server int, text string) {
 	s.t.Helper()
 	s.await("the log has "+text, func() error {
 		if !strings.Contains(s.servers[server].Log(), text) {
@@ -26,7 +26,7 @@ func (s *sharedCluster) awaitLog(server int, text string) {
 // that server gets its replica when it returns. [J-120]
 func TestRestoreWhileOneIsAway(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	about, chunks := backup(t, s.conns[s.fill(s.clients[0], "S", 3)], "S")
 	check(t, s.clients[0].DeleteStream(t.Context(), "S"))
 	s.stop(2)
@@ -37,17 +37,17 @@ func TestRestoreWhileOneIsAway(t *testing.T) {
 		t.Fatalf("it is restored with %d replicas", info.Config.Replicas)
 	}
 	s.start(2)
-	s.holders("S", 3)
+	s.awaitPeers("S", 3)
 	harness.Until(t, "the third replica has all messages", func() bool { return s.readJsz(2).Messages == fillCount })
 }
 
 // Two of three servers are lost. The log of the third names the ways out for the meta group and for each stream.
 func TestLogNamesTheWayOut(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "THREE", 3)
 	left := s.fill(s.clients[0], "TWO", 2)
-	other := s.holders("TWO", 2)[1]
+	other := s.awaitPeers("TWO", 2)[1]
 	s.stop((left + 1) % 3)
 	s.stop((left + 2) % 3)
 	s.awaitLog(left, fmt.Sprintf("'A > TWO' has no leader, and these of its servers are offline: [%q]: bring its servers back with their disks, "+

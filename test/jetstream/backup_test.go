@@ -12,9 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A stream is backed up and restored as the command line tool does it: its
-// inboxes are all below a wildcard that it listens to already, and it subscribes
-// to the chunks only when it has the answer. [J-120]
+// A stream is backed up and restored as the command line tool does it: its inboxes are all below a wildcard that it
+// listens to already, and it subscribes to the chunks only after the response. [J-120]
 func TestBackupAndRestore(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -80,7 +79,7 @@ func restore(t *testing.T, nc *nats.Conn, stream string, about archived, chunks 
 		t.Fatal(to.Error.Description)
 	}
 	for _, chunk := range chunks {
-		if m := must[*nats.Msg](t)(nc.Request(to.Subject, chunk, patience)); len(m.Data) != 0 {
+		if m := must[*nats.Msg](t)(nc.Request(to.Subject, chunk, timeout)); len(m.Data) != 0 {
 			t.Fatalf("a chunk is answered with %s", m.Data)
 		}
 	}
@@ -93,16 +92,16 @@ func restore(t *testing.T, nc *nats.Conn, stream string, about archived, chunks 
 	}
 }
 
-// A stream with three copies that is restored gets them again, and outlives its leader. [J-120] [JC-43]
-func TestRestoredStreamGetsItsCopies(t *testing.T) {
+// A stream with three replicas that is restored gets them again, and outlives its leader. [J-120] [JC-43]
+func TestRestoredStreamGetsItsReplicas(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 100)
 	leader := s.leaderOf("S", 3)
 	about, chunks := backup(t, s.conns[leader], "S")
 	check(t, s.clients[leader].DeleteStream(t.Context(), "S"))
 	restore(t, s.conns[leader], "S", about, chunks)
-	s.holders("S", 3)
+	s.awaitPeers("S", 3)
 	s.stop(s.leaderOf("S", 3))
 	s.expectMessages("S", 100)
 }

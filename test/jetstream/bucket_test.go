@@ -14,10 +14,10 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// well returns the error of a lister that has none.
+// well is the error function of a lister that cannot fail.
 func well() error { return nil }
 
-// Buckets are found, changed and listed, and say what they are.
+// Buckets can be looked up, updated and listed, and report their status.
 func TestBuckets(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

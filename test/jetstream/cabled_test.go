@@ -58,12 +58,12 @@ func startCabled(t *testing.T, more func(server int) string) *cabled {
 		var routes []string
 		for j, srv := range c.servers {
 			c.cables[[2]int{i, j}] = harness.NewCable(t, srv.ClusterAddr())
-			routes = append(routes, fmt.Sprintf(`"nats://%s"`, c.cables[[2]int{i, j}].Addr()))
+			routes = append(routes, c.cables[[2]int{i, j}].Addr())
 		}
-		// What a server advertises leads nowhere, or the others would go around the cables.
+		// The advertised address is dead, or the other servers would bypass the cables.
 		nowhere := harness.NewCable(t, "127.0.0.1:0").Addr()
-		config := fmt.Sprintf(`server_name: N%d, cluster { name: C, listen: "127.0.0.1:-1", advertise: %q, routes: [%s] }
-			leafnodes { listen: "127.0.0.1:-1" }`, i+1, nowhere, strings.Join(routes, ","))
+		config := fmt.Sprintf(`server_name: N%d, leafnodes { listen: "127.0.0.1:-1" }`, i+1) +
+			harness.Cluster{Advertise: nowhere, Routes: routes}.String()
 		if i != coreOnly {
 			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 4, domain: D, sync_interval: 1m }", t.TempDir())
 		}
@@ -77,7 +77,7 @@ func startCabled(t *testing.T, more func(server int) string) *cabled {
 	}
 	t.Cleanup(c.release) // before the servers stop
 	for _, srv := range c.servers[:coreOnly] {
-		harness.Within(t, 2*patience, "the server is healthy", func() bool {
+		harness.Within(t, 2*timeout, "the server is healthy", func() bool {
 			code, _ := harness.Get(t, srv, "/healthz")
 			return code == http.StatusOK
 		})
@@ -108,7 +108,7 @@ func retry(t *testing.T, what string, f func(ctx context.Context) error) {
 			t.Log(err)
 		}
 	}()
-	harness.Within(t, 2*patience, what, func() bool {
+	harness.Within(t, 2*timeout, what, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		err = f(ctx)
@@ -163,7 +163,7 @@ func (c *cabled) awaitAnswering(stream string) {
 	c.roles(stream)
 	last := must[jetstream.Stream](c.t)(c.admin.Stream(c.t.Context(), stream)).CachedInfo().State.LastSeq
 	for i := range outsider {
-		harness.Within(c.t, patience, "the replica answers direct gets", func() bool {
+		harness.Within(c.t, timeout, "the replica answers direct gets", func() bool {
 			return c.countAnswering(i, stream) > 0 && c.lastSeqOn(i, stream) >= last
 		})
 		nc := c.connect(i).Conn()
@@ -260,7 +260,7 @@ func (g gets) count(n int) map[string]int {
 	g.t.Helper()
 	counts := make(map[string]int)
 	for range n {
-		m, err := g.responses.NextMsg(patience)
+		m, err := g.responses.NextMsg(timeout)
 		switch {
 		case errors.Is(err, nats.ErrNoResponders):
 			counts["503"]++
@@ -300,8 +300,8 @@ func lastOf(bucket, key string) string {
 // acknowledged sends a request, and fails if the response is an error.
 func acknowledged(t *testing.T, nc *nats.Conn, m *nats.Msg) {
 	t.Helper()
-	var a apiAnswer
-	response := must[*nats.Msg](t)(nc.RequestMsg(m, patience))
+	var a apiResponse
+	response := must[*nats.Msg](t)(nc.RequestMsg(m, timeout))
 	if err := json.Unmarshal(response.Data, &a); err != nil || a.Error != nil {
 		t.Fatalf("%s: %s", m.Subject, response.Data)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A reload that raises the server's storage limits makes room for streams and their messages. [C-18] [J-126]
+// A reload that raises the server's storage limits frees space for streams and their messages. [C-18] [J-126]
 func TestReloadRaisesStorageLimits(t *testing.T) {
 	t.Parallel()
 	for storage, full := range map[jetstream.StorageType]int{jetstream.FileStorage: 10047, jetstream.MemoryStorage: 10028} {
@@ -32,7 +32,7 @@ func TestReloadRaisesStorageLimits(t *testing.T) {
 // Streams are placed by the tags that a reload has given a server. [C-18] [JC-30]
 func TestReloadChangesPlacementTags(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	stream := jetstream.StreamConfig{Name: "S", Placement: &jetstream.Placement{Tags: []string{"ssd"}}}
 	if _, err := s.clients[0].CreateStream(t.Context(), stream); !isError(err, 10005) {
 		t.Fatalf("before the reload: %v", err)

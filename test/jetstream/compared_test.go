@@ -14,11 +14,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A copy that a fault has changed is noticed when another server begins to lead, and a new one takes its
-// place. What was there is kept.
-func TestCopyThatDiffers(t *testing.T) {
+// A replica that a fault has changed is detected at the next change of leader and replaced. Its files are quarantined.
+func TestReplicaThatDiffers(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	if _, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3}); err != nil {
 		t.Fatal(err)
@@ -31,7 +30,7 @@ func TestCopyThatDiffers(t *testing.T) {
 	leader := s.leaderOf("S", 3)
 	altered, other := (leader+1)%3, (leader+2)%3
 	s.stop(altered)
-	folder := s.folder(altered, "S")
+	folder := s.streamDir(altered, "S")
 	copied, err := file.Open(file.Options{FS: vfs.OS{}, Dir: filepath.Join(folder, layout.MsgsDir), Replicated: true, Sync: file.SyncInterval})
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +58,7 @@ func TestCopyThatDiffers(t *testing.T) {
 		})
 	}
 	lead(other)
-	s.await("the altered copy is put aside", func() error {
+	s.await("the altered replica is put aside", func() error {
 		kept, err := filepath.Glob(folder + "*")
 		if err == nil && len(kept) != 2 {
 			err = fmt.Errorf("there are %v", kept)
@@ -72,6 +71,6 @@ func TestCopyThatDiffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if now := st.CachedInfo().State; now.Msgs != 20 || now.NumDeleted != 0 {
-		t.Errorf("the new copy has %d messages, and %d are gone", now.Msgs, now.NumDeleted)
+		t.Errorf("the new replica has %d messages, and %d are gone", now.Msgs, now.NumDeleted)
 	}
 }

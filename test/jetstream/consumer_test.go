@@ -15,7 +15,7 @@ import (
 // fetch pulls n messages.
 func fetch(t *testing.T, c jetstream.Consumer, n int) []jetstream.Msg {
 	t.Helper()
-	batch := must[jetstream.MessageBatch](t)(c.Fetch(n, jetstream.FetchMaxWait(patience)))
+	batch := must[jetstream.MessageBatch](t)(c.Fetch(n, jetstream.FetchMaxWait(timeout)))
 	var msgs []jetstream.Msg
 	for m := range batch.Messages() {
 		msgs = append(msgs, m)
@@ -45,7 +45,7 @@ func TestConsume(t *testing.T) {
 		s, _ := filled(t, srv, n)
 		ctx := t.Context()
 		c := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: time.Minute}))
-		next := must[jetstream.Msg](t)(c.Next(jetstream.FetchMaxWait(patience)))
+		next := must[jetstream.Msg](t)(c.Next(jetstream.FetchMaxWait(timeout)))
 		check(t, next.Ack())
 		some := must[jetstream.MessageBatch](t)(c.FetchNoWait(9))
 		got := 1
@@ -56,7 +56,7 @@ func TestConsume(t *testing.T) {
 		if got != 10 {
 			t.Fatalf("%d messages, want 10", got)
 		}
-		bytes := must[jetstream.MessageBatch](t)(c.FetchBytes(1024, jetstream.FetchMaxWait(patience)))
+		bytes := must[jetstream.MessageBatch](t)(c.FetchBytes(1024, jetstream.FetchMaxWait(timeout)))
 		for m := range bytes.Messages() {
 			check(t, m.Ack())
 			got++
@@ -67,8 +67,8 @@ func TestConsume(t *testing.T) {
 			got++
 		}
 		it.Stop()
-		// What the iterator had pulled and not handed out comes back later; a
-		// second consumer takes the whole stream by callback.
+		// Messages that the iterator had pulled but not returned are redelivered later; a second consumer reads the
+		// whole stream by callback.
 		all := must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy}))
 		msgs := make(chan string, n)
 		cc := must[jetstream.ConsumeContext](t)(all.Consume(func(m jetstream.Msg) { msgs <- string(m.Data()) }))
@@ -81,8 +81,7 @@ func TestConsume(t *testing.T) {
 	})
 }
 
-// A message that is refused comes again, later if asked, until it has come as
-// often as it may.
+// A message that gets a nak is redelivered, after a delay if requested, up to max_deliver times.
 func TestRedelivery(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		s, _ := filled(t, srv, 3)
@@ -110,9 +109,8 @@ func TestRedelivery(t *testing.T) {
 	})
 }
 
-// What a limit, its age or a rollup removes keeps no place among the messages that a
-// consumer may leave unacknowledged. [J-42]
-func TestRemovedMessagesMakeRoom(t *testing.T) {
+// Messages removed by a limit, by age or by a rollup no longer count against max_ack_pending. [J-42]
+func TestRemovedMessagesAreNotAckPending(t *testing.T) {
 	ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)))
 	for name, cfg := range map[string]jetstream.StreamConfig{
 		"messages": {MaxMsgs: 2},
@@ -234,7 +232,7 @@ func TestConsumerLife(t *testing.T) {
 	})
 }
 
-// A work queue hands each message to one consumer and then forgets it.
+// A work queue delivers each message to one consumer and then removes it.
 func TestWorkQueue(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

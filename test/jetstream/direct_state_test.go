@@ -12,7 +12,7 @@ import (
 // The direct consumer of a mirror ends with its leader, and leaves no state in the origin's replicas.
 func TestDirectConsumerLeavesNoState(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	origin := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
 	mirror := s.create(jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}, 0)
 	harness.Until(t, "the mirror has the message", func() bool {

@@ -95,8 +95,8 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 	awaitGone("secret of a deleted stream", roles...)
 }
 
-// The newest entries of a busy stream are never cut, and erasures follow one another. A stream in memory
-// is on disk too when it has replicas.
+// The newest log entries of a busy stream are never compacted, and erasures follow one another. A replicated memory
+// stream is on disk too, in its log.
 func TestErasureOnABusyStream(t *testing.T) {
 	c := startProcesses(t, 3, `sync_interval: "1m"`)
 	ctx, js := open(t, c.servers[0])

@@ -16,9 +16,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A store that was written in format 1 opens whole: messages, what was deleted, the
-// position of a consumer, a bucket, and streams whose folders have names that new
-// streams do not get any more. Then each can be deleted, and nothing is left of it.
+// A store that was written in format 1 opens whole: messages, what was deleted, the position of a consumer, a bucket,
+// and streams whose directories are named by an earlier scheme. Then each can be deleted, and nothing is left of it.
 func TestFormat1Opens(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, "testdata/format1.tgz", dir)
@@ -54,12 +53,12 @@ func TestFormat1Opens(t *testing.T) {
 		}
 		check(t, js.DeleteStream(ctx, name))
 		if _, err := os.Stat(filepath.Join(dir, "jetstream", "$G", name)); !os.IsNotExist(err) {
-			t.Errorf("%s is deleted, its folder is there: %v", name, err)
+			t.Errorf("%s is deleted, its directory is there: %v", name, err)
 		}
 	}
 }
 
-// unpack writes the files of an archive into a folder.
+// unpack writes the files of an archive into a directory.
 func unpack(t *testing.T, archive, dir string) {
 	t.Helper()
 	f := must[*os.File](t)(os.Open(archive))

@@ -30,7 +30,7 @@ func TestImportedAckCrossesAGateway(t *testing.T) {
 	harness.Reaches(t, owner, harness.Connect(t, far, nats.UserInfo("a", "p")), "linked")
 
 	must[*nats.ConsumerInfo](t)(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "C", AckPolicy: nats.AckExplicitPolicy}))
-	m := eventually(t, "a delivery", func() (*nats.Msg, error) { return reader.Request("A.API.CONSUMER.MSG.NEXT.S.C", nil, patience/10) })
+	m := eventually(t, "a delivery", func() (*nats.Msg, error) { return reader.Request("A.API.CONSUMER.MSG.NEXT.S.C", nil, timeout/10) })
 	harness.Request(t, reader, m.Reply, "+ACK")
 	if n := must[*nats.ConsumerInfo](t)(js.ConsumerInfo("S", "C")).NumAckPending; n != 0 {
 		t.Errorf("%d messages await their acknowledgement", n)

@@ -15,18 +15,18 @@ import (
 )
 
 // readJsz returns a server's /jsz.
-func (s *sharedCluster) readJsz(i int) *api.Jsz {
+func (s *jsCluster) readJsz(i int) *api.Jsz {
 	s.t.Helper()
 	page := new(api.Jsz)
 	harness.GetJSON(s.t, s.servers[i], "/jsz", page)
 	return page
 }
 
-// A former standby holds its streams back while it waits for the server that it stood by for. It is not
-// healthy meanwhile, although the list has a leader. [JC-102]
+// A former standby holds its streams back while it waits for the server that it stood by for. It is not healthy
+// meanwhile, although the meta group has a leader. [JC-102]
 func TestServerThatHoldsItsStreamsIsNotHealthy(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.stop(2)
 	check(t, metafile.Write(vfs.OS{}, s.dirs[2], "leader", []byte(`{"leader":"AWAY"}`)))
 	s.start(2)
@@ -35,15 +35,15 @@ func TestServerThatHoldsItsStreamsIsNotHealthy(t *testing.T) {
 	s.awaitHealth(2, "?js-server-only=1", http.StatusOK, "ok")
 }
 
-// A server comes back with an empty disk. It is the same peer, no direct get finds less than there is,
-// and it has its copy by the time that /healthz says 200. [JC-6] [JC-91] [JC-96]
-func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsCopy(t *testing.T) {
+// A server comes back with an empty disk. It is the same peer, no direct get finds less than there is, and it has its
+// replica by the time that /healthz says 200. [JC-6] [JC-91] [JC-96]
+func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsReplica(t *testing.T) {
 	t.Parallel()
 	const messages = 5
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3, AllowDirect: true}, messages)
-	s.awaitKeepers(3)
-	on := s.holders("S", 3)
+	s.awaitMetaSize(3)
+	on := s.awaitPeers("S", 3)
 	leader, away := indexOf(on[0]), indexOf(on[1])
 	s.stop(away)
 	check(t, os.RemoveAll(s.dirs[away]))
@@ -58,7 +58,7 @@ func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsCopy(t *testing.T) {
 	if got := s.readJsz(away).Messages; got != messages {
 		t.Errorf("it is healthy with %d messages of %d", got, messages)
 	}
-	s.holders("S", 3)
+	s.awaitPeers("S", 3)
 	ids := map[string]string{"N1": "xZ93l5JM", "N2": "gX64jrmD", "N3": "jaYVmptb"}
 	for _, r := range s.call(s.conns[leader], "STREAM.INFO.S", "").Cluster.Replicas {
 		if r.Peer != ids[r.Name] {

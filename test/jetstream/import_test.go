@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// What a nats-server has stored is whole in midge, also when the command has taken it over
-// beforehand, and when a backup of that server is restored. The originals stay.
+// What a nats-server has stored is whole in midge, also when the command has migrated it beforehand, and when a backup
+// of that server is restored. The originals stay.
 func TestImportAndRestoreAreWhole(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		dir := t.TempDir()
@@ -49,8 +49,7 @@ func TestImportAndRestoreAreWhole(t *testing.T) {
 	})
 }
 
-// Nothing is taken over from a nats-server that runs, also if it has no file open, as one
-// whose streams are empty.
+// Nothing is migrated from a running nats-server, even if it has no file open, as when its streams are empty.
 func TestImportRefusesARunningServer(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		dir := t.TempDir()

@@ -22,7 +22,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// outsider returns a server that is not in a list.
+// outsider returns a server that is not among the given ones.
 func (c *processes) outsider(servers []int) int {
 	for i := 0; ; i++ {
 		if !slices.Contains(servers, i) {
@@ -34,11 +34,11 @@ func (c *processes) outsider(servers []int) int {
 // putObject stores size random bytes through a server, and compares the digest.
 func putObject(t *testing.T, srv harness.Server, name string, size int64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience+time.Duration(size>>20)*time.Second/2)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout+time.Duration(size>>20)*time.Second/2)
 	defer cancel()
 	js := must[jetstream.JetStream](t)(jetstream.NewWithDomain(harness.Connect(t, srv), "hub"))
 	var bucket jetstream.ObjectStore
-	harness.Within(t, patience, "the bucket is found", func() bool {
+	harness.Within(t, timeout, "the bucket is found", func() bool {
 		var err error
 		bucket, err = js.ObjectStore(t.Context(), "FILES") // with the default timeout
 		return err == nil
@@ -101,12 +101,12 @@ func TestFrozenStreamReleasesItsPublisher(t *testing.T) {
 		for i := 0; i < 128 && err == nil; i++ {
 			err = nc.PublishRequest("s", "ack", make([]byte, 128<<10))
 		}
-		done <- errors.Join(err, nc.FlushTimeout(2*patience))
+		done <- errors.Join(err, nc.FlushTimeout(2*timeout))
 	}()
 	select {
 	case err := <-done:
 		check(t, err)
-	case <-time.After(2 * patience):
+	case <-time.After(2 * timeout):
 		t.Fatal("the publisher is still held back")
 	}
 }

@@ -60,7 +60,7 @@ func TestKeyValue(t *testing.T) {
 	})
 }
 
-// Watchers hear of what is there, then that this was all, then of changes.
+// Watchers get the current values, then an end marker, then updates.
 func TestKeyValueWatch(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

@@ -56,7 +56,7 @@ func TestSystemsMeet(t *testing.T) {
 	}
 }
 
-// The reference's server makes no way for another one: midge says that it should not be there.
+// A nats-server never stands by for another server, so midge warns about it.
 func TestLeadsBesideNATS(t *testing.T) {
 	t.Parallel()
 	config := func(name, routes string) string {

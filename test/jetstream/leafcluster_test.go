@@ -45,10 +45,10 @@ func checkLeafCluster(t *testing.T, edgeDomain string) {
 	hub := start("hub", 3, `listen: "127.0.0.1:-1"`)
 	edge := start("edge", 2, fmt.Sprintf(`remotes: [{url: "nats://sys:sys@%s", account: SYS}]`, hub[0].LeafAddr()))
 	for _, servers := range [][]harness.Server{edge, hub} {
-		s := &sharedCluster{t: t, servers: servers, conns: []*nats.Conn{harness.Connect(t, servers[0], nats.UserInfo("a", "a"))}}
+		s := &jsCluster{t: t, servers: servers, conns: []*nats.Conn{harness.Connect(t, servers[0], nats.UserInfo("a", "a"))}}
 		s.clients = []jetstream.JetStream{must[jetstream.JetStream](t)(jetstream.New(s.conns[0]))}
 		s.create(jetstream.StreamConfig{Name: "S", Replicas: len(servers)}, 1)
-		s.awaitKeepers(len(servers))
+		s.awaitMetaSize(len(servers))
 		for range 20 { // the other cluster never answers
 			if n := len(s.call(s.conns[0], "STREAM.INFO.S", "").Cluster.Replicas); n != len(servers)-1 {
 				t.Fatalf("the stream has %d other replicas on %d servers", n, len(servers))

@@ -9,17 +9,16 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Options of the older interface that few programs use: durable consumers by the
-// first form of the call, publishes that are tried again, watchers of what is new,
-// objects that were deleted.
+// Rarely used options of the legacy API: durable consumers by the first form of the request, publish retries, watchers
+// of updates only, deleted objects.
 func TestLegacyOptions(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
-		js := legacy(t, srv, 1, nats.UseLegacyDurableConsumers(), nats.PublishAsyncTimeout(patience))
+		js := legacy(t, srv, 1, nats.UseLegacyDurableConsumers(), nats.PublishAsyncTimeout(timeout))
 		if i := must[*nats.ConsumerInfo](t)(js.AddConsumer("L", &nats.ConsumerConfig{Durable: "d", AckPolicy: nats.AckExplicitPolicy})); i.Name != "d" {
 			t.Errorf("consumer %+v", i)
 		}
 		must[*nats.PubAck](t)(js.Publish("l.1", nil, nats.RetryWait(10*time.Millisecond), nats.RetryAttempts(3)))
-		future := must[nats.PubAckFuture](t)(js.PublishAsync("l.2", nil, nats.StallWait(patience)))
+		future := must[nats.PubAckFuture](t)(js.PublishAsync("l.2", nil, nats.StallWait(timeout)))
 		if a := harness.Receive(t, "the acknowledgement", future.Ok()); a.Sequence != 3 {
 			t.Errorf("acknowledged %+v", a)
 		}

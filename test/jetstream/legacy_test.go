@@ -15,8 +15,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// legacy returns the older interface and a stream L on l.* with messages 0 to n-1,
-// each on the subject of its number.
+// legacy returns the legacy API and a stream L on l.* with messages 0 to n-1, each on the subject of its number.
 func legacy(t *testing.T, srv harness.Server, n int, opts ...nats.JSOpt) nats.JetStreamContext {
 	t.Helper()
 	js := must[nats.JetStreamContext](t)(harness.Connect(t, srv).JetStream(opts...))
@@ -35,7 +34,7 @@ func read[T any](ch <-chan T) (list []T) {
 	return list
 }
 
-// The older interface: streams and consumers are managed, messages read one by one.
+// The legacy API: streams and consumers are managed, messages read one by one.
 func TestLegacyManager(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := legacy(t, srv, 6, nats.APIPrefix("$JS.API"))
@@ -67,7 +66,7 @@ func TestLegacyManager(t *testing.T) {
 	})
 }
 
-// The older interface: what publishers expect, and publishing without waiting.
+// The legacy API: what publishers expect, and publishing without waiting.
 func TestLegacyPublish(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		errs := make(chan error, 1)
@@ -98,7 +97,7 @@ func TestLegacyPublish(t *testing.T) {
 	})
 }
 
-// The older interface: every way to subscribe, and what can be asked for with it.
+// The legacy API: every way to subscribe, and what can be asked for with it.
 func TestLegacySubscribe(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		const n = 6
@@ -152,29 +151,28 @@ func TestLegacySubscribe(t *testing.T) {
 	})
 }
 
-// The older interface: pulls by one message, by a batch, with limits, and of a
-// consumer that is there.
+// The legacy API: pulls by one message, by a batch, with limits, and of a consumer that is there.
 func TestLegacyPull(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := legacy(t, srv, 6)
 		sub := must[*nats.Subscription](t)(js.PullSubscribe("l.*", "c", nats.PullMaxWaiting(10), nats.MaxRequestBatch(2), nats.MaxRequestExpires(time.Minute), nats.MaxRequestMaxBytes(1<<20)))
-		if _, err := sub.Fetch(3, nats.MaxWait(patience)); err == nil {
+		if _, err := sub.Fetch(3, nats.MaxWait(timeout)); err == nil {
 			t.Error("a batch over the consumer's limit was served")
 		}
-		for _, m := range must[[]*nats.Msg](t)(sub.Fetch(2, nats.MaxWait(patience), nats.PullHeartbeat(time.Second))) {
+		for _, m := range must[[]*nats.Msg](t)(sub.Fetch(2, nats.MaxWait(timeout), nats.PullHeartbeat(time.Second))) {
 			check(t, errors.Join(m.InProgress(), m.AckSync()))
 		}
 		bound := must[*nats.Subscription](t)(js.PullSubscribe("", "", nats.Bind("L", "c"), nats.SkipConsumerLookup()))
-		batch := must[nats.MessageBatch](t)(bound.FetchBatch(2, nats.PullMaxBytes(1<<10), nats.MaxWait(patience)))
+		batch := must[nats.MessageBatch](t)(bound.FetchBatch(2, nats.PullMaxBytes(1<<10), nats.MaxWait(timeout)))
 		list := read(batch.Messages())
 		harness.Receive(t, "the end of the batch", batch.Done())
 		if check(t, batch.Error()); len(list) != 2 || string(list[0].Data) != "2" {
 			t.Fatalf("a batch of %d", len(list))
 		}
 		check(t, errors.Join(list[0].Nak(), list[1].Term()))
-		// Not by bound: what tells of bytes left over may still be on its way there, and the
-		// client would take it for the answer to this one.
-		again := must[[]*nats.Msg](t)(sub.Fetch(1, nats.MaxWait(patience)))
+		// Not through bound: the status about leftover bytes may still be in flight there, and the client would take
+		// it for the response to this pull.
+		again := must[[]*nats.Msg](t)(sub.Fetch(1, nats.MaxWait(timeout)))
 		if meta := must[*nats.MsgMetadata](t)(again[0].Metadata()); meta.NumDelivered != 2 || meta.Sequence.Stream != 3 {
 			t.Errorf("after nak: %+v", meta)
 		}
@@ -182,7 +180,7 @@ func TestLegacyPull(t *testing.T) {
 	})
 }
 
-// The older interface: buckets.
+// The legacy API: buckets.
 func TestLegacyKeyValue(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := must[nats.JetStreamContext](t)(harness.Connect(t, srv).JetStream())
@@ -250,7 +248,7 @@ func TestLegacyKeyValue(t *testing.T) {
 	})
 }
 
-// The older interface: objects.
+// The legacy API: objects.
 func TestLegacyObjects(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := must[nats.JetStreamContext](t)(harness.Connect(t, srv).JetStream())
@@ -293,15 +291,14 @@ func TestLegacyObjects(t *testing.T) {
 		if st.Bucket() != "o" || st.Description() != "d" || st.TTL() != 0 || st.Storage() != nats.FileStorage || st.Replicas() != 1 || !st.Sealed() || st.Size() == 0 || st.BackingStore() != "JetStream" || st.Metadata()["owner"] != "me" || !st.IsCompressed() {
 			t.Errorf("status %+v", st)
 		}
-		if a, b := read(js.ObjectStoreNames()), read(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 { // so the library names them
+		if a, b := read(js.ObjectStoreNames()), read(js.ObjectStores()); !slices.Equal(a, []string{"OBJ_o", "OBJ_other"}) || len(b) != 2 { // so the client library names them
 			t.Errorf("stores %q, %d states", a, len(b))
 		}
 		check(t, js.DeleteObjectStore("o"))
 	})
 }
 
-// The answer to a create call shows what the stream copies from: the older
-// interface looks for the transforms there. [J-93]
+// The response to a create request shows the stream's sources: the legacy API looks for the transforms there. [J-93]
 func TestLegacyCreatesWithSources(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := must[nats.JetStreamContext](t)(harness.Connect(t, srv).JetStream())
@@ -311,7 +308,7 @@ func TestLegacyCreatesWithSources(t *testing.T) {
 			Name: "COPY", Sources: []*nats.StreamSource{{Name: "ORIGIN", SubjectTransforms: maps}},
 		}))
 		if len(info.Sources) != 1 || !slices.Equal(info.Sources[0].SubjectTransforms, maps) {
-			t.Errorf("the stream is said to copy from %+v", info.Sources)
+			t.Errorf("the stream is said to replica from %+v", info.Sources)
 		}
 		info = must[*nats.StreamInfo](t)(js.AddStream(&nats.StreamConfig{Name: "MIRROR", Mirror: &nats.StreamSource{Name: "ORIGIN"}}))
 		if info.Mirror == nil || info.Mirror.Name != "ORIGIN" {

@@ -16,9 +16,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// With trace { jetstream: lifecycle } a traced message is followed after it was
-// stored: each delivery, what consumers say of it, its copies and its end go to
-// where its trace went. Nobody else sees a trace of that.
+// With trace { jetstream: lifecycle } a traced message is followed after it was stored: each delivery, each
+// acknowledgement, its sourcing and its removal are reported to its trace destination, and to nobody else.
 func TestLifecycleTrace(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q }\ntrace { jetstream: lifecycle }", t.TempDir()))
@@ -29,7 +28,7 @@ func TestLifecycleTrace(t *testing.T) {
 		traces := harness.Subscribe(t, nc, "trace.here")
 		m := nats.NewMsg("s")
 		m.Header["Nats-Trace-Dest"] = []string{"trace.here", "just data"}
-		m.Header["Midge-Trace-Dest"] = []string{"somewhere.else"} // not believed
+		m.Header["Midge-Trace-Dest"] = []string{"somewhere.else"} // not trusted
 		must[*jetstream.PubAck](t)(js.PublishMsg(ctx, m))
 		if first := harness.Next(t, traces); !strings.Contains(string(first.Data), `"type":"js"`) {
 			t.Fatalf("the message's own trace: %s", first.Data)
@@ -79,11 +78,10 @@ func wantLife(t *testing.T, traces *nats.Subscription, want string) {
 	}
 }
 
-// Where a stream has copies, what its consumers do is told when the copies have it, with the
-// time at which it happened.
-func TestLifecycleTraceOfCopies(t *testing.T) {
+// On a replicated stream, consumer events are reported once they are committed, with the time at which they happened.
+func TestLifecycleTraceOfReplicatedStream(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0, "trace { jetstream: lifecycle }")
+	s := startCluster(t, 3, 0, "trace { jetstream: lifecycle }")
 	ctx, js := t.Context(), s.clients[0]
 	st := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3}))
 	c := must[jetstream.Consumer](t)(st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
@@ -115,23 +113,23 @@ func TestLifecycleTraceOfCopies(t *testing.T) {
 
 // The API belongs to another account, which a trace-only message does not
 // reach. [T-43]
-func TestTraceOnlyCall(t *testing.T) {
+func TestTraceOnlyAPIRequest(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)
 		_, err := k.nc.RequestMsg(&nats.Msg{Subject: "$JS.API.STREAM.CREATE.S", Data: []byte(`{"name":"S"}`), Header: nats.Header{
 			"Nats-Trace-Dest": {"trace.here"}, "Nats-Trace-Only": {"true"},
-		}}, patience)
+		}}, timeout)
 		if !errors.Is(err, nats.ErrNoResponders) {
-			t.Errorf("the answer is %v, want that nobody is there", err)
+			t.Errorf("the response is %v, want that nobody is there", err)
 		}
 		k.say(t, "$JS.API.STREAM.INFO.S", "")
 		k.hear(t, "to.1 stream_info 10059")
 	})
 }
 
-// Whoever only asks where a message would go is told of a full stream as if it had room, since real
-// servers look only at what comes before the store. [T-41] midge trace asks for the room too: a
-// message that replaces another one has it. Nothing changes in the stream.
+// A trace-only message is reported as stored even if the stream is full, since nats-server runs only the checks that
+// precede the store. [T-41] midge trace also checks for space, which a message that replaces another one has. The
+// stream does not change.
 func TestTraceOnlyIntoFullStream(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -163,8 +161,7 @@ func TestTraceOnlyIntoFullStream(t *testing.T) {
 	})
 }
 
-// Whatever ends a message is told of: a consumer that cannot process it, one that
-// has had it often enough, its age; and that another stream has taken it over.
+// Every end of a message is reported: termination by a consumer, max_deliver, max_age, and sourcing by another stream.
 func TestLifecycleTraceOfEnds(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q }\ntrace { jetstream: lifecycle }", t.TempDir()))

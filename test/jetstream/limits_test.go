@@ -27,7 +27,7 @@ func TestReservations(t *testing.T) {
 		k.hear(t, "to.1 stream_create", "to.2 stream_update 10047", "to.3 stream_update", "to.4 stream_create 10047", "to.5 stream_create",
 			"to.6 stream_create 10028")
 
-		// No limit is as much as is allowed.
+		// Without max_bytes a stream may use all that is allowed.
 		k.say(t, "$JS.API.CONSUMER.CREATE.G.c", `{"stream_name":"G","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1}}`)
 		k.hear(t, "to.1 consumer_create")
 		var want []string
@@ -41,8 +41,7 @@ func TestReservations(t *testing.T) {
 	})
 }
 
-// What one burst brings counts while it comes, and so does an atomic batch: an account
-// never has more than it may. [J-25]
+// The messages of a burst or an atomic batch count as they arrive, so an account never exceeds its limit. [J-25]
 func TestBurstStaysBelowLimit(t *testing.T) {
 	const limit, message, burst = 1_000_000, 2000, 2000
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
@@ -72,7 +71,7 @@ func TestBurstStaysBelowLimit(t *testing.T) {
 				}
 			}
 			m.Header.Set("Nats-Batch-Commit", "1")
-			answer := must[*nats.Msg](t)(nc.RequestMsg(m, patience))
+			answer := must[*nats.Msg](t)(nc.RequestMsg(m, timeout))
 			if !strings.Contains(string(answer.Data), "10002") {
 				t.Errorf("a batch that is larger than the account's limit: %s", answer.Data)
 			}
@@ -81,7 +80,7 @@ func TestBurstStaysBelowLimit(t *testing.T) {
 	})
 }
 
-// Names may be as long as the reference allows, in any script.
+// Names may be as long as nats-server allows, in any script.
 func TestLongNames(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)

@@ -16,11 +16,10 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// patience is how long anything may take before a test gives up.
-const patience = 20 * time.Second
+// timeout is how long anything may take before a test gives up.
+const timeout = 20 * time.Second
 
-// withStreams returns the configuration of a server with streams in a folder of the
-// test's.
+// withStreams returns the configuration of a server with streams in a directory of the test's.
 func withStreams(t *testing.T) string {
 	return fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())
 }
@@ -36,7 +35,7 @@ func everywhere(t *testing.T, scenario func(t *testing.T, srv harness.Server)) {
 // open connects and returns the new interface with a context for the test.
 func open(t *testing.T, srv harness.Server) (context.Context, jetstream.JetStream) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	t.Cleanup(cancel)
 	js, err := jetstream.New(harness.Connect(t, srv))
 	check(t, err)

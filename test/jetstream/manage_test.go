@@ -25,17 +25,16 @@ func all[T any](t *testing.T, ch <-chan T, failed func() error) (list []T) {
 	return list
 }
 
-// Streams and consumers are listed, over an API prefix too, and every call can be
-// watched.
+// Streams and consumers are listed, over an API prefix too, and every request can be traced by the client.
 func TestListing(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		calls := make(map[string]int)
 		nc := harness.Connect(t, srv)
-		js := must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(nc, "$JS.API", jetstream.WithDefaultTimeout(patience), jetstream.WithClientTrace(&jetstream.ClientTrace{
+		js := must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(nc, "$JS.API", jetstream.WithDefaultTimeout(timeout), jetstream.WithClientTrace(&jetstream.ClientTrace{
 			RequestSent:      func(subj string, _ []byte) { calls[subj]++ },
 			ResponseReceived: func(subj string, _ []byte, _ nats.Header) { calls[subj]-- },
 		})))
-		ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 		defer cancel()
 		for _, name := range []string{"A", "B", "C"} {
 			s := must[jetstream.Stream](t)(js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}}))
@@ -60,13 +59,12 @@ func TestListing(t *testing.T) {
 			t.Errorf("streams %q", list)
 		}
 		if calls["$JS.API.STREAM.CREATE.A"] != 0 || len(calls) < 10 || !strings.HasPrefix(js.Options().APIPrefix, "$JS.API") {
-			t.Errorf("calls without an answer among %v, options %+v", calls, js.Options())
+			t.Errorf("calls without a response among %v, options %+v", calls, js.Options())
 		}
 	})
 }
 
-// What remains to be asked of a stream: single messages, what was deleted, purges
-// up to a sequence.
+// The remaining stream requests: single messages, deleted sequences, purges up to a sequence.
 func TestStreamDetails(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		s, _ := filled(t, srv, 9)
@@ -85,7 +83,7 @@ func TestStreamDetails(t *testing.T) {
 	})
 }
 
-// A consumer can be told to begin again.
+// A consumer can be reset.
 func TestReset(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		s, js := filled(t, srv, 6)
@@ -163,19 +161,19 @@ func TestPullOptions(t *testing.T) {
 		s, js := filled(t, srv, 20)
 		ctx := t.Context()
 		c := must[jetstream.Consumer](t)(js.CreateConsumer(ctx, "C", jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy}))
-		short, cancel := context.WithTimeout(ctx, patience)
+		short, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		batch := must[jetstream.MessageBatch](t)(c.Fetch(2, jetstream.FetchContext(short), jetstream.FetchHeartbeat(time.Second)))
 		if list := all(t, batch.Messages(), batch.Error); len(list) != 2 {
 			t.Errorf("%d messages, want 2", len(list))
 		}
-		batch = must[jetstream.MessageBatch](t)(c.Fetch(20, jetstream.FetchMaxBytes(300), jetstream.FetchMaxWait(patience)))
+		batch = must[jetstream.MessageBatch](t)(c.Fetch(20, jetstream.FetchMaxBytes(300), jetstream.FetchMaxWait(timeout)))
 		if list := all(t, batch.Messages(), batch.Error); len(list) == 0 || len(list) > 10 {
 			t.Errorf("%d messages in 300 bytes", len(list))
 		}
 		it := must[jetstream.MessagesContext](t)(c.Messages(jetstream.PullMaxMessagesWithBytesLimit(4, 1<<20), jetstream.WithMessagesErrOnMissingHeartbeat(true)))
 		check(t, must[jetstream.Msg](t)(it.Next(jetstream.NextContext(short))).Term())
-		check(t, must[jetstream.Msg](t)(it.Next(jetstream.NextMaxWait(patience))).Ack())
+		check(t, must[jetstream.Msg](t)(it.Next(jetstream.NextMaxWait(timeout))).Ack())
 		it.Drain()
 		for {
 			if _, err := it.Next(); errors.Is(err, jetstream.ErrMsgIteratorClosed) {
@@ -185,15 +183,14 @@ func TestPullOptions(t *testing.T) {
 			}
 		}
 		o := must[jetstream.Consumer](t)(js.OrderedConsumer(ctx, "C", jetstream.OrderedConsumerConfig{FilterSubjects: []string{"c.1"}}))
-		if m := must[jetstream.Msg](t)(o.Next(jetstream.FetchMaxWait(patience))); string(m.Data()) != "1" {
+		if m := must[jetstream.Msg](t)(o.Next(jetstream.FetchMaxWait(timeout))); string(m.Data()) != "1" {
 			t.Errorf("the first of c.1 is %q", m.Data())
 		}
 		must[jetstream.Consumer](t)(s.Consumer(ctx, "c"))
 	})
 }
 
-// Priority groups let somebody pull only when others cannot keep up, before
-// others, or alone.
+// Priority groups support the overflow, prioritized and pinned client policies.
 func TestPriorityGroups(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		s, _ := filled(t, srv, 10)
@@ -216,12 +213,12 @@ func TestPriorityGroups(t *testing.T) {
 			}
 		}
 		first := group("prioritized", jetstream.PriorityPolicyPrioritized)
-		batch := must[jetstream.MessageBatch](t)(first.Fetch(1, g, jetstream.FetchPrioritized(1), jetstream.FetchMaxWait(patience)))
+		batch := must[jetstream.MessageBatch](t)(first.Fetch(1, g, jetstream.FetchPrioritized(1), jetstream.FetchMaxWait(timeout)))
 		if list := all(t, batch.Messages(), batch.Error); len(list) != 1 {
 			t.Errorf("prioritized: %d messages", len(list))
 		}
 		pinned := group("pinned", jetstream.PriorityPolicyPinned)
-		batch = must[jetstream.MessageBatch](t)(pinned.Fetch(1, g, jetstream.FetchMaxWait(patience)))
+		batch = must[jetstream.MessageBatch](t)(pinned.Fetch(1, g, jetstream.FetchMaxWait(timeout)))
 		if list := all(t, batch.Messages(), batch.Error); len(list) != 1 || list[0].Headers().Get("Nats-Pin-Id") == "" {
 			t.Errorf("pinned: %d messages", len(list))
 		}
@@ -232,19 +229,18 @@ func TestPriorityGroups(t *testing.T) {
 	})
 }
 
-// Asynchronous publishers are told of each message, keep to a limit, and can be
-// cleaned up.
+// Asynchronous publishers get a result for each message, respect their limit, and can be cleaned up.
 func TestAsyncOptions(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		acks, errs := make(chan string, 10), make(chan string, 10)
 		js := must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv),
-			jetstream.WithPublishAsyncMaxPending(2), jetstream.WithPublishAsyncTimeout(patience),
+			jetstream.WithPublishAsyncMaxPending(2), jetstream.WithPublishAsyncTimeout(timeout),
 			jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, m *nats.Msg, a *jetstream.PubAck) {
 				acks <- fmt.Sprintf("%s %d", m.Data, a.Sequence)
 			}),
 			jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) { errs <- fmt.Sprintf("%s: %v", m.Data, err) })))
 		must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "A", Subjects: []string{"a.*"}, AllowMsgTTL: true}))
-		f := must[jetstream.PubAckFuture](t)(js.PublishMsgAsync(&nats.Msg{Subject: "a.1", Data: []byte("one")}, jetstream.WithMsgTTL(time.Hour), jetstream.WithStallWait(patience)))
+		f := must[jetstream.PubAckFuture](t)(js.PublishMsgAsync(&nats.Msg{Subject: "a.1", Data: []byte("one")}, jetstream.WithMsgTTL(time.Hour), jetstream.WithStallWait(timeout)))
 		if got := harness.Receive(t, "acknowledgement", acks); got != "one 1" || string(f.Msg().Data) != "one" {
 			t.Errorf("the handler is told %q", got)
 		}

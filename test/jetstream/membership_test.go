@@ -25,10 +25,10 @@ func peerRequest(server int) string { return fmt.Sprintf(`{"peer":"N%d"}`, serve
 // them, and do not come back: the three survive the loss of one. [JC-37]
 func TestServersRemovedBeforeTheyStop(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 5, 0)
+	s := startCluster(t, 5, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
 	first := indexOf(s.readJsz(0).Meta.Leader)
-	holders := s.holders("S", 3)
+	holders := s.awaitPeers("S", 3)
 	second := indexOf(holders[slices.IndexFunc(holders, func(name string) bool { return indexOf(name) != first })])
 	var names []string
 	for _, i := range []int{first, second} {
@@ -36,14 +36,14 @@ func TestServersRemovedBeforeTheyStop(t *testing.T) {
 		s.awaitHealth(i, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
 		names = append(names, fmt.Sprint("N", i+1))
 	}
-	s.awaitKeepers(3)
-	rest := s.holders("S", 3, names...)
+	s.awaitMetaSize(3)
+	rest := s.awaitPeers("S", 3, names...)
 	s.stop(second)
 	s.start(second)
 	s.awaitHealth(second, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
 	s.expectCode(s.system(second), "SERVER.REMOVE", peerRequest(second), 10044)
 	s.expectCode(s.conns[second], "STREAM.CREATE.FOUR", `{"name":"FOUR","num_replicas":4}`, 10005)
-	s.awaitKeepers(3)
+	s.awaitMetaSize(3)
 
 	s.stop(first)
 	s.stop(second)
@@ -56,7 +56,7 @@ func TestServersRemovedBeforeTheyStop(t *testing.T) {
 // A removed server is a member again when the system account admits it, or when its store is new. [JC-37]
 func TestRemovedServerIsAdmitted(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
 	system := s.system(0)
 	for _, subject := range []string{"SERVER.REMOVE", "SERVER.ADMIT"} {
@@ -70,11 +70,11 @@ func TestRemovedServerIsAdmitted(t *testing.T) {
 		func() { s.stop(2); s.dirs[2] = t.TempDir(); s.start(2) },
 	} {
 		s.expectCode(system, "SERVER.REMOVE", peerRequest(2), 0)
-		s.awaitKeepers(2)
-		s.holders("S", 2, "N3")
+		s.awaitMetaSize(2)
+		s.awaitPeers("S", 2, "N3")
 		admit()
-		s.awaitKeepers(3)
-		s.holders("S", 3)
+		s.awaitMetaSize(3)
+		s.awaitPeers("S", 3)
 		s.awaitHealth(2, "", http.StatusOK, "ok")
 		s.expectMessages("S", 3)
 	}
@@ -84,7 +84,7 @@ func TestRemovedServerIsAdmitted(t *testing.T) {
 // name, with its streams. [JC-37]
 func TestRenamedServers(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	for replicas := 1; replicas <= 3; replicas++ {
 		s.create(jetstream.StreamConfig{Name: fmt.Sprint("R", replicas), Replicas: replicas}, 3)
 	}
@@ -99,18 +99,18 @@ func TestRenamedServers(t *testing.T) {
 		s.clients[i] = must[jetstream.JetStream](t)(jetstream.New(s.conns[i]))
 		s.awaitHealth(i, "", http.StatusOK, "ok")
 		for replicas := 1; replicas <= 3; replicas++ {
-			s.holders(fmt.Sprint("R", replicas), replicas, former...)
+			s.awaitPeers(fmt.Sprint("R", replicas), replicas, former...)
 			s.expectMessages(fmt.Sprint("R", replicas), 3)
 		}
-		s.awaitKeepers(3)
+		s.awaitMetaSize(3)
 	}
 	s.expectCode(s.system(0), "SERVER.REMOVE", peerRequest(0), 0)
-	s.awaitKeepers(3)
+	s.awaitMetaSize(3)
 	must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "R3", nil))
 }
 
 // fillAccount publishes so much to a stream that its replicas use more than three quarters of a limit.
-func (s *sharedCluster) fillAccount(name string, replicas, limit int) {
+func (s *jsCluster) fillAccount(name string, replicas, limit int) {
 	s.t.Helper()
 	_, js := s.client()
 	for range 8 {
@@ -119,7 +119,7 @@ func (s *sharedCluster) fillAccount(name string, replicas, limit int) {
 }
 
 // awaitLimit waits until a stream refuses a message that fits only if other servers are not counted.
-func (s *sharedCluster) awaitLimit(name string, size int) {
+func (s *jsCluster) awaitLimit(name string, size int) {
 	s.t.Helper()
 	_, js := s.client()
 	s.await("the account's limit", func() error {
@@ -137,14 +137,14 @@ func (s *sharedCluster) awaitLimit(name string, size int) {
 // What a server had stored does not count for an account once others have replaced its replicas. [JC-60]
 func TestUsageOfARemovedServer(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 4, 0)
+	s := startCluster(t, 4, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 0)
 	s.fillAccount("S", 3, 2<<20)
 	s.awaitLimit("S", 600<<10)
-	gone := s.holders("S", 3)[1]
+	gone := s.awaitPeers("S", 3)[1]
 	s.stop(indexOf(gone))
 	s.expectCode(s.system((indexOf(gone)+1)%4), "SERVER.REMOVE", peerRequest(indexOf(gone)), 0)
-	s.holders("S", 3, gone)
+	s.awaitPeers("S", 3, gone)
 	s.awaitLimit("S", 600<<10) // the new replica is counted
 	_, js := s.client()
 	s.await("room for a small message", func() error {
@@ -156,16 +156,16 @@ func TestUsageOfARemovedServer(t *testing.T) {
 // Nor does what a server had in memory before it restarted. [JC-60]
 func TestUsageOfARestartedServer(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "FULL", Storage: jetstream.MemoryStorage}, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage}, 0)
-	full := s.holders("FULL", 1)[0]
-	s.holders("S", 1, full)
+	full := s.awaitPeers("FULL", 1)[0]
+	s.awaitPeers("S", 1, full)
 	s.fillAccount("FULL", 1, 1<<20)
 	s.awaitLimit("S", 500<<10)
 	s.stop(indexOf(full))
 	s.start(indexOf(full))
-	s.holders("FULL", 1)
+	s.awaitPeers("FULL", 1)
 	s.await("room for the message", func() error {
 		_, err := s.clients[0].Publish(t.Context(), "S", make([]byte, 500<<10))
 		return err
@@ -176,7 +176,7 @@ func TestUsageOfARestartedServer(t *testing.T) {
 // consumers, also if one server was behind and another has lost everything. [JC-98]
 func TestStreamsOutliveTheMetaGroup(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "EMPTY", Replicas: 3}, 0)
 	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
 	must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"}))
@@ -194,15 +194,15 @@ func TestStreamsOutliveTheMetaGroup(t *testing.T) {
 	})
 	s.stop(1)
 	s.stop(2)
-	s.removeList(0)
+	s.removeMeta(0)
 	s.dirs[1] = t.TempDir()
-	s.removeList(2)
+	s.removeMeta(2)
 	clear(s.servers)
 	for i := range s.servers {
 		s.start(i)
 	}
-	s.holders("EMPTY", 3)
-	s.holders("S", 3)
+	s.awaitPeers("EMPTY", 3)
+	s.awaitPeers("S", 3)
 	s.expectMessages("S", 3)
 	s.takeNext("S", "C", 2)
 	must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "EMPTY", nil))
@@ -215,22 +215,22 @@ func TestStreamsOutliveTheMetaGroup(t *testing.T) {
 // can itself be removed and admitted. [JC-37]
 func TestRemovalBesideTheLastRelease(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
 	s.servers, s.clients, s.conns, s.dirs = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil), append(s.dirs, t.TempDir())
 	s.servers[3] = harness.StartReleased(t, "43d0fa8", s.config(3))
-	s.awaitKeepers(4)
+	s.awaitMetaSize(4)
 	s.awaitHealth(3, "", http.StatusOK, "ok")
 	system := s.system(0)
 	s.expectCode(system, "SERVER.REMOVE", peerRequest(3), 0)
-	s.awaitKeepers(3)
+	s.awaitMetaSize(3)
 	s.expectCode(system, "SERVER.ADMIT", peerRequest(3), 0)
-	s.awaitKeepers(4)
+	s.awaitMetaSize(4)
 
 	follower := (indexOf(s.readJsz(0).Meta.Leader) + 1) % 3
 	s.expectCode(system, "SERVER.REMOVE", peerRequest(follower), 0)
 	s.stop(follower)
-	s.holders("S", 3, fmt.Sprint("N", follower+1))
+	s.awaitPeers("S", 3, fmt.Sprint("N", follower+1))
 	s.servers[3].Stop(t)
 	s.servers[3], s.servers[follower] = nil, nil
 	s.servers[3] = harness.StartReleased(t, "43d0fa8", s.config(3))
@@ -241,11 +241,11 @@ func TestRemovalBesideTheLastRelease(t *testing.T) {
 	}
 }
 
-// Two of three servers return with empty disks while the third is away, and a stream's name is used again.
-// The third keeps its replica of the former stream aside, is healthy, and can have one of the new stream. [JC-95]
+// Two of three servers return with empty disks while the third is away, and a stream's name is used again. The third
+// quarantines its replica of the earlier stream, is healthy, and can have one of the new stream. [JC-95]
 func TestNameUsedAgainAfterTwoDisksWereLost(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "S", 3)
 	for i := range s.servers {
 		s.stop(i)
@@ -257,10 +257,10 @@ func TestNameUsedAgainAfterTwoDisksWereLost(t *testing.T) {
 	}
 	s.expectCode(s.conns[0], "STREAM.CREATE.S", `{"name":"S"}`, 0)
 	s.start(2)
-	s.awaitKeepers(3)
+	s.awaitMetaSize(3)
 	var aside []string
 	harness.Within(t, 30*time.Second, "the former replica is kept aside", func() bool {
-		aside = must[[]string](t)(filepath.Glob(filepath.Join(s.folder(2, "S.aside-*"), "*", "*.seg")))
+		aside = must[[]string](t)(filepath.Glob(filepath.Join(s.streamDir(2, "S.aside-*"), "*", "*.seg")))
 		return len(aside) > 0
 	})
 	if n := bytes.Count(must[[]byte](t)(os.ReadFile(aside[0])), []byte("text of S")); n != fillCount {

@@ -27,10 +27,10 @@ func TestMirrorReturnsItsMemory(t *testing.T) {
 		must[*jetstream.PubAck](t)(js.Publish(ctx, "log", line))
 	}
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "LOG"}}))
-	harness.Within(t, 3*patience, "the mirror has caught up", func() bool { return messages(ctx, t, js, "MIRROR") == total })
+	harness.Within(t, 3*timeout, "the mirror has caught up", func() bool { return messages(ctx, t, js, "MIRROR") == total })
 	look := time.NewTicker(time.Second) // frequent requests would make the runtime collect by itself
 	defer look.Stop()
-	harness.Within(t, patience, "the memory is returned", func() bool {
+	harness.Within(t, timeout, "the memory is returned", func() bool {
 		<-look.C
 		return harness.Memory(t, srv) < idle+40<<20
 	})

@@ -24,21 +24,21 @@ import (
 func indexOf(server string) int { return int(server[1] - '1') }
 
 // system connects to a server as a user of the system account.
-func (s *sharedCluster) system(i int) *nats.Conn {
+func (s *jsCluster) system(i int) *nats.Conn {
 	s.t.Helper()
 	return harness.Connect(s.t, s.servers[i], nats.UserInfo("sys", "sys"))
 }
 
 // add starts one more server.
-func (s *sharedCluster) add() {
+func (s *jsCluster) add() {
 	s.t.Helper()
 	s.servers, s.clients, s.conns = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil)
 	s.dirs = append(s.dirs, s.t.TempDir())
 	s.start(len(s.dirs) - 1)
 }
 
-// expectCode makes a call, and repeats it while nobody leads. Its error must have a number, 0 for none.
-func (s *sharedCluster) expectCode(nc *nats.Conn, subject, body string, want int) (a *apiAnswer) {
+// expectCode sends a request, retries while there is no leader, and checks the error code, 0 for none.
+func (s *jsCluster) expectCode(nc *nats.Conn, subject, body string, want int) (a *apiResponse) {
 	s.t.Helper()
 	s.await("a leader for "+subject, func() error {
 		if a = s.call(nc, subject, body); a.code() == 10008 {
@@ -53,7 +53,7 @@ func (s *sharedCluster) expectCode(nc *nats.Conn, subject, body string, want int
 }
 
 // expectMessages checks how many messages a stream has.
-func (s *sharedCluster) expectMessages(name string, want uint64) {
+func (s *jsCluster) expectMessages(name string, want uint64) {
 	s.t.Helper()
 	_, js := s.client()
 	var st jetstream.Stream
@@ -68,8 +68,8 @@ func (s *sharedCluster) expectMessages(name string, want uint64) {
 	}
 }
 
-// awaitHealth waits until a server's /healthz has a status and a text in its answer.
-func (s *sharedCluster) awaitHealth(i int, query string, status int, text string) {
+// awaitHealth waits until a server's /healthz has a status and a text in its response.
+func (s *jsCluster) awaitHealth(i int, query string, status int, text string) {
 	s.t.Helper()
 	s.await("/healthz"+query, func() error {
 		if code, body := harness.Get(s.t, s.servers[i], "/healthz"+query); code != status || !strings.Contains(string(body), text) {
@@ -79,16 +79,16 @@ func (s *sharedCluster) awaitHealth(i int, query string, status int, text string
 	})
 }
 
-// One of three servers is lost. Streams are made meanwhile, it is removed, and the server that comes in
-// its place gets its copies. A stream that only it had stays in the listing. [JC-37] [JC-49]
+// One of three servers is lost. Streams are made meanwhile, it is removed, and the server that comes in its place gets
+// its replicas. A stream that only it had stays assigned. [JC-37] [JC-49]
 func TestReplaceAServer(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
 	lost := s.create(jetstream.StreamConfig{Name: "ONE"}, 0).CachedInfo().Cluster.Leader
 	s.stop(indexOf(lost))
 	nc, js := s.client()
-	s.await("a stream with three copies on two servers", func() error {
+	s.await("a stream with three replicas on two servers", func() error {
 		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LATE", Replicas: 3})
 		return err
 	})
@@ -99,7 +99,7 @@ func TestReplaceAServer(t *testing.T) {
 
 	s.expectCode(nc, "CONSUMER.INFO.ONE.C", "", 10119)
 	var page struct {
-		Streams []apiAnswer
+		Streams []apiResponse
 		Missing []string
 	}
 	harness.RequestJSON(t, nc, api.Prefix+"STREAM.LIST", "", &page)
@@ -111,23 +111,22 @@ func TestReplaceAServer(t *testing.T) {
 	}
 
 	s.expectCode(s.system((indexOf(lost)+1)%3), "SERVER.REMOVE", fmt.Sprintf(`{"peer":%q}`, lost), 0)
-	s.holders("S", 2, lost)
+	s.awaitPeers("S", 2, lost)
 	s.add()
-	s.holders("S", 3, lost)
-	s.holders("LATE", 3, lost)
+	s.awaitPeers("S", 3, lost)
+	s.awaitPeers("LATE", 3, lost)
 	s.expectMessages("S", 2)
 	s.expectMessages("LATE", 1)
 }
 
-// Two of three servers are lost, and the third is told to go on. Stream info names the lost ones as
-// offline: the nats command refuses to remove a peer from a stream without replicas. One removal gives
-// both copies to new servers.
+// Two of three servers are lost, and the third is rescued. Stream info names the lost ones as offline: the nats
+// command refuses to remove a peer from a stream without replicas. One removal gives both replicas to new servers.
 func TestReplaceServersAfterARescue(t *testing.T) {
 	t.Parallel()
 	binary := harness.Binary(t)
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
-	s.holders("S", 3)
+	s.awaitPeers("S", 3)
 	s.stop(1)
 	s.stop(2)
 	s.await("the rescue", func() error {
@@ -135,7 +134,7 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
-		if c := s.call(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeList(0).Leader != "N1" || len(s.describeList(0).Replicas) > 0 {
+		if c := s.call(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeMeta(0).Leader != "N1" || len(s.describeMeta(0).Replicas) > 0 {
 			return errors.New(string(out))
 		}
 		return nil
@@ -155,9 +154,9 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 
 	s.add()
 	s.add()
-	s.awaitKeepers(3)
+	s.awaitMetaSize(3)
 	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", `{"peer":"N2"}`, 0)
-	s.holders("S", 3, "N2", "N3")
+	s.awaitPeers("S", 3, "N2", "N3")
 	s.stop(0)
 	s.expectMessages("S", 2)
 }
@@ -165,17 +164,17 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 // Removing a peer does not take a stream to another cluster. [JC-35]
 func TestRemovedPeerIsReplacedInItsCluster(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 4, 2)
+	s := startCluster(t, 4, 2)
 	s.create(jetstream.StreamConfig{Name: "FAR", Replicas: 2, Placement: &jetstream.Placement{Cluster: "FAR"}}, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 2}, 0)
-	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":%q}`, s.holders("S", 2)[1]), 10075)
+	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":%q}`, s.awaitPeers("S", 2)[1]), 10075)
 }
 
 // The system account moves another account's stream, empties a server, and deletes all streams of the
 // account. [JC-37] [JC-39] [JC-63]
 func TestSystemAccountMovesAndPurges(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	sys := s.system(0)
 	s.create(jetstream.StreamConfig{Name: "ALL", Replicas: 3}, 0)
 	from := s.create(jetstream.StreamConfig{Name: "S"}, 3).CachedInfo().Cluster.Leader
@@ -189,9 +188,9 @@ func TestSystemAccountMovesAndPurges(t *testing.T) {
 	if d == nil || d.Name != "C" || d.Origin.Replicas != 1 || len(d.Replicas) != 1 || d.Replicas[0].Name == from {
 		t.Fatalf("the stream on %s is to be on %+v", from, d)
 	}
-	to := s.holders("S", 1, from)[0]
+	to := s.awaitPeers("S", 1, from)[0]
 	s.expectCode(sys, "SERVER.EVACUATE", fmt.Sprintf(`{"peer":%q}`, to), 0)
-	s.holders("S", 1, to)
+	s.awaitPeers("S", 1, to)
 	s.expectMessages("S", 3)
 
 	s.expectCode(sys, "ACCOUNT.PURGE.NOBODY", "", 10035)
@@ -207,16 +206,16 @@ func TestSystemAccountMovesAndPurges(t *testing.T) {
 	}
 }
 
-// The leader of a stream with two copies loses its follower. It goes on answering direct gets, and after
-// a restart its /healthz is red until the other one is back. [JC-46] [JC-96] [JC-102]
+// The leader of a stream with two replicas loses its follower. It continues answering direct gets, and after a restart
+// its /healthz is red until the other one is back. [JC-46] [JC-96] [JC-102]
 func TestLeaderThatIsLeftAlone(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 5, 0)
+	s := startCluster(t, 5, 0)
 	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 2, AllowDirect: true}, 1)
 	if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"}); err != nil {
 		t.Fatal(err)
 	}
-	on := s.holders("S", 2)
+	on := s.awaitPeers("S", 2)
 	leader, follower := indexOf(on[0]), indexOf(on[1])
 	s.awaitHealth(follower, "?account=A&stream=S&consumer=C", http.StatusOK, "ok")
 
@@ -244,11 +243,11 @@ func TestLeaderThatIsLeftAlone(t *testing.T) {
 	s.awaitHealth(leader, "", http.StatusOK, "ok")
 }
 
-// Servers with empty disks begin a new list while the only one with a copy is away. When that returns,
-// the stream is listed again, and waits to be rescued. [JC-95]
-func TestLastCopyIsListedAgain(t *testing.T) {
+// Servers with empty disks bootstrap a new meta group while the only server with a replica is away. When it returns,
+// the stream is assigned again, and waits to be rescued. [JC-95]
+func TestLastReplicaIsAssignedAgain(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
 	harness.Until(t, "the first server has the messages", func() bool {
 		var page api.Jsz
@@ -264,7 +263,7 @@ func TestLastCopyIsListedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.dirs = append(s.dirs, t.TempDir(), t.TempDir()) // so that the new list is the larger one
+	s.dirs = append(s.dirs, t.TempDir(), t.TempDir()) // so that the new meta group is the larger one
 	s.servers, s.clients, s.conns = make([]harness.Server, 5), make([]jetstream.JetStream, 5), make([]*nats.Conn, 5)
 	for i := 1; i < 5; i++ {
 		s.start(i)
@@ -283,13 +282,13 @@ func TestLastCopyIsListedAgain(t *testing.T) {
 	s.expectMessages("S", 2)
 }
 
-// A server in lame duck mode leads nothing any more and is offline for the others, while it still has
-// clients. Elections of the list and of new consumers are published. [JC-70] [JC-72] [JC-92]
-func TestLameDuckHandsOver(t *testing.T) {
+// A server in lame duck mode leads nothing any more and is offline for the others, while it still has clients.
+// Elections of the meta group and of new consumers are published. [JC-70] [JC-72] [JC-92]
+func TestLameDuckTransfersLeadership(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
-	consumers := harness.Subscribe(t, s.conns[indexOf(s.holders("S", 3)[0])], "$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED.>")
+	consumers := harness.Subscribe(t, s.conns[indexOf(s.awaitPeers("S", 3)[0])], "$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED.>")
 	for _, c := range []jetstream.ConsumerConfig{{Durable: "ONE", Replicas: 1}, {Durable: "THREE"}} {
 		if _, err := st.CreateConsumer(t.Context(), c); err != nil {
 			t.Fatal(err)
@@ -308,7 +307,7 @@ func TestLameDuckHandsOver(t *testing.T) {
 	harness.Reaches(t, s.system((other+1)%3), sys, "probe")
 	s.call(s.conns[other], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":%q}}`, duck)) // unless it leads
 	s.await(duck+" leads", func() error {
-		if on := s.holders("S", 3); on[0] != duck {
+		if on := s.awaitPeers("S", 3); on[0] != duck {
 			return errors.New(on[0] + " does")
 		}
 		return nil

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// talk is a client that does not wait for answers: all of them come to one
-// subscription, in the order in which the server sends them.
+// talk is a client that pipelines requests. All responses arrive on one subscription, in the order in which the server
+// sends them.
 type talk struct {
 	nc   *nats.Conn
 	sub  *nats.Subscription
@@ -24,15 +24,14 @@ func newTalk(t *testing.T, srv harness.Server) *talk {
 	return &talk{nc: nc, sub: harness.Subscribe(t, nc, "to.*")}
 }
 
-// say publishes; the answer comes to to.1 for the first message, and so on.
+// say publishes; the response comes to to.1 for the first message, and so on.
 func (k *talk) say(t *testing.T, subject, data string) {
 	t.Helper()
 	k.said++
 	harness.PublishMsg(t, k.nc, &nats.Msg{Subject: subject, Reply: fmt.Sprintf("to.%d", k.said), Data: []byte(data)})
 }
 
-// hear checks what comes: "<to> <what>" for each message. What is said begins
-// anew with 1 behind it.
+// hear checks the next messages, each given as "<to> <what>". Afterwards say counts from 1 again.
 func (k *talk) hear(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, want := range lines {
@@ -70,9 +69,8 @@ func inShort(m *nats.Msg) string {
 	return a.Type
 }
 
-// A client that sends calls without waiting has them done, and answered, in its
-// own order. [J-7]
-func TestCallsKeepTheirOrder(t *testing.T) {
+// Pipelined requests of a client are executed and responded to in order. [J-7]
+func TestRequestsKeepTheirOrder(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)
 		k.say(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a.*"],"allow_direct":true}`)
@@ -98,9 +96,8 @@ func TestCallsKeepTheirOrder(t *testing.T) {
 	})
 }
 
-// Whoever creates a consumer hears of that before it hears from it, and who waits
-// for messages hears in the end that there will be none. [J-31] [J-48]
-func TestAnswersBeforeDeliveries(t *testing.T) {
+// The response to a consumer's creation precedes its deliveries, and a waiting pull gets a final status. [J-31] [J-48]
+func TestResponsesBeforeDeliveries(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)
 		k.say(t, "$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a"]}`)
@@ -108,7 +105,7 @@ func TestAnswersBeforeDeliveries(t *testing.T) {
 		k.say(t, "a", "one")
 		k.hear(t, "to.1 stored 1")
 		for i := range 10 {
-			harness.Subscribe(t, k.nc, fmt.Sprintf("to.push%d", i)) // those who listen to to.* are not who the consumer waits for
+			harness.Subscribe(t, k.nc, fmt.Sprintf("to.push%d", i)) // a subscription to to.* is not interest in the deliver subject
 			k.say(t, fmt.Sprintf("$JS.API.CONSUMER.CREATE.A.p%d", i),
 				fmt.Sprintf(`{"stream_name":"A","config":{"deliver_subject":"to.push%d","inactive_threshold":60000000000}}`, i))
 			k.hear(t, "to.1 consumer_create", "a one")

@@ -32,7 +32,7 @@ func TestOwnSourceConsumerOnWorkQueue(t *testing.T) {
 		sourced := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "C", Sources: []*jetstream.StreamSource{
 			{Name: "Q", Consumer: &jetstream.StreamConsumerSource{Name: "copy", DeliverSubject: "to.copy"}},
 		}}))
-		copied(ctx, t, sourced, "q", jobs)
+		awaitSourced(ctx, t, sourced, "q", jobs)
 		harness.Until(t, "the queue is empty", func() bool { return messages(ctx, t, js, "Q") == 0 })
 	})
 }

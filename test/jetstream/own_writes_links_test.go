@@ -71,7 +71,7 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 	}))
 	harness.Until(t, "the mirror has the key", func() bool { return c.lastSeqOn(0, "M") == 1 })
 	var leader, mirror int
-	harness.Within(t, patience, "the two streams have different leaders", func() bool {
+	harness.Within(t, timeout, "the two streams have different leaders", func() bool {
 		leader, _, _ = c.roles("KV_B")
 		if mirror, _, _ = c.roles("M"); mirror == leader {
 			acknowledged(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.M"})
@@ -79,7 +79,7 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 		return mirror != leader
 	})
 	c.awaitAnswering("M")
-	harness.Within(t, patience, "the mirror answers for its origin", func() bool { return c.countAnswering(mirror, "KV_B") == 2 })
+	harness.Within(t, timeout, "the mirror answers for its origin", func() bool { return c.countAnswering(mirror, "KV_B") == 2 })
 	// Neither stream gets the write on the mirror's leader, so the two are equal there.
 	c.hold(mirror, leader)
 	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].Hold("$")

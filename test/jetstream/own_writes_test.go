@@ -294,7 +294,7 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 // replica. [JC-83]
 func TestOwnWritesWhileReplicasChange(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	config := jetstream.StreamConfig{Name: "S", AllowDirect: true, Storage: jetstream.MemoryStorage, MaxMsgsPerSubject: 1}
 	s.create(config, 0)
 	nc := connectAsA(t, s.servers[0]).Conn()
@@ -324,11 +324,11 @@ func TestOwnWritesWhileReplicasChange(t *testing.T) {
 		func() { s.scale(config, 3) },
 		func() { s.moveLeader("S") },
 		func() { s.stop(2) },
-		func() { s.start(2); s.holders("S", 3) },
+		func() { s.start(2); s.awaitPeers("S", 3) },
 		func() { s.scale(config, 1) },
 	} {
 		step()
 		goal := seen.Load() + 100
-		harness.Within(t, patience, "the client goes on", func() bool { return seen.Load() >= goal || t.Failed() })
+		harness.Within(t, timeout, "the client continues", func() bool { return seen.Load() >= goal || t.Failed() })
 	}
 }

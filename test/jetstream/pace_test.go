@@ -23,7 +23,7 @@ func TestRateLimit(t *testing.T) {
 			}
 			k.hear(t, "to.1 stored 1", "to.2 stored 2", "to.3 stored 3")
 		}
-		harness.Subscribe(t, k.nc, "to.push") // those who listen to to.* are not who the consumers wait for
+		harness.Subscribe(t, k.nc, "to.push") // a subscription to to.* is not interest in the deliver subject
 		// 3000 bytes would take 1500 seconds.
 		k.say(t, "$JS.API.CONSUMER.CREATE.FREE.c", `{"stream_name":"FREE","config":{"name":"c","deliver_subject":"to.push","rate_limit_bps":16}}`)
 		k.hear(t, "to.1 consumer_create", "FREE "+body, "FREE "+body, "FREE "+body)
@@ -36,8 +36,7 @@ func TestRateLimit(t *testing.T) {
 	})
 }
 
-// Whoever does not wait for messages waits for those that are spaced as they were
-// stored. [J-49]
+// A no_wait pull does wait for messages that are replayed at their original pace. [J-49]
 func TestReplayWithoutWaiting(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)

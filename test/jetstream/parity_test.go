@@ -16,7 +16,7 @@ import (
 // The info of a stream with mirrors names it and them, those in the caller's cluster first. [JC-16]
 func TestAlternates(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 1)
+	s := startCluster(t, 3, 1)
 	alternates := func(server int, stream string) (list []string) {
 		var info api.StreamInfo
 		harness.RequestJSON(t, s.conns[server], api.Prefix+"STREAM.INFO."+stream, "", &info)
@@ -50,14 +50,14 @@ func TestAlternates(t *testing.T) {
 // Each server with a replica describes the stream's consumers, whether or not it leads. [JC-101]
 func TestJszDescribesConsumersOnFollowers(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
 	c := must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C", Description: "kept", MemoryStorage: true}))
 	must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "D"}))
 	must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "GONE"}))
 	check(t, st.DeleteConsumer(t.Context(), "GONE"))
 	check(t, fetch(t, c, 2)[0].DoubleAck(t.Context()))
-	leader := s.holders("S", 3)[0]
+	leader := s.awaitPeers("S", 3)[0]
 	for _, srv := range s.servers {
 		s.await("the consumers in /jsz", func() error {
 			var page api.Jsz
@@ -78,7 +78,7 @@ func TestJszDescribesConsumersOnFollowers(t *testing.T) {
 // max_bytes and for the account, also after a change of leader and a restart. [J-25]
 func TestMemoryReplicasCountAsMemory(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	publish := func(name string, n int) {
 		for i := range n {
 			m := &nats.Msg{Subject: name, Data: []byte("0123456789")}
@@ -117,7 +117,7 @@ func TestMemoryReplicasCountAsMemory(t *testing.T) {
 		s.start(i)
 		s.awaitHealth(i, "", 200, "ok")
 	}
-	s.holders("R3", 3)
+	s.awaitPeers("R3", 3)
 	awaitSame()
 }
 

@@ -18,8 +18,8 @@ const tenantSecret = "card 4111"
 
 // startWithSystemLeafnodes starts four servers, one of them behind a gateway, whose system account
 // takes leafnodes and exports everything to the account WATCH.
-func startWithSystemLeafnodes(t *testing.T) *sharedCluster {
-	s := startSharing(t, 4, 1, `leafnodes { listen: "127.0.0.1:-1" }
+func startWithSystemLeafnodes(t *testing.T) *jsCluster {
+	s := startCluster(t, 4, 1, `leafnodes { listen: "127.0.0.1:-1" }
 		accounts {
 			A { jetstream: enabled, users: [{user: a, password: a}] }
 			SYS { users: [{user: sys, password: sys}], exports: [{stream: ">"}] }
@@ -44,12 +44,12 @@ func readSecret(t *testing.T, nc *nats.Conn) {
 	var got struct{ Message struct{ Data []byte } }
 	harness.RequestJSON(t, nc, "$JS.API.STREAM.MSG.GET.PAY", `{"seq":1}`, &got)
 	if string(got.Message.Data) != tenantSecret {
-		t.Fatalf("the tenant reads %q", got.Message.Data)
+		t.Fatalf("the account reads %q", got.Message.Data)
 	}
 }
 
-// No client or leafnode of the system account receives a tenant's messages, whether servers replicate
-// them or answer with them, and whatever it subscribes to. [P-32]
+// No client or leafnode of the system account receives an account's messages, whether servers replicate them or answer
+// with them, and whatever it subscribes to. [P-32]
 func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 	t.Parallel()
 	s := startWithSystemLeafnodes(t)
@@ -107,7 +107,7 @@ func TestSystemUsersHearNoServerTraffic(t *testing.T) {
 // response, be it of another domain, or of the same and denied the API. [P-32]
 func TestSystemLeafnodeHearsNoResponseByReplyPrefix(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 4, 1, `leafnodes { listen: "127.0.0.1:-1" }
+	s := startCluster(t, 4, 1, `leafnodes { listen: "127.0.0.1:-1" }
 		accounts {
 			A { jetstream: enabled, users: [{user: a, password: a}] }
 			SYS { users: [{user: sys, password: sys}, {user: monitor, password: m, permissions: {publish: {deny: "$JS.API.>"}, subscribe: {deny: "$JS.API.>"}}}] }
@@ -204,7 +204,7 @@ func TestSystemUsersForgeNoServerTraffic(t *testing.T) {
 			}
 		}
 		m := must[*nats.Msg](t)(harness.Connect(t, srv, nats.UserInfo("sys", "sys")).RequestMsg(
-			&nats.Msg{Subject: "$JS.API.STREAM.PURGE.PAY", Header: nats.Header{"Nats-Request-Info": {`{"acc":"A"}`}}}, patience))
+			&nats.Msg{Subject: "$JS.API.STREAM.PURGE.PAY", Header: nats.Header{"Nats-Request-Info": {`{"acc":"A"}`}}}, timeout))
 		if check(t, json.Unmarshal(m.Data, &answer)); answer.Error.Code != 10039 {
 			t.Errorf("a purge in the name of another account is answered with %s", m.Data)
 		}

@@ -3,7 +3,6 @@ package jetstream_test
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -16,7 +15,7 @@ type processes struct {
 	t       *testing.T
 	options string // of the jetstream blocks
 	dirs    []string
-	ports   []int // for routes
+	routes  []string // addresses of the route listeners
 	servers []harness.Server
 }
 
@@ -24,7 +23,7 @@ func startProcesses(t *testing.T, size int, options string) *processes {
 	t.Helper()
 	c := &processes{t: t, options: options, servers: make([]harness.Server, size)}
 	for range size {
-		c.dirs, c.ports = append(c.dirs, t.TempDir()), append(c.ports, harness.FreePort(t))
+		c.dirs, c.routes = append(c.dirs, t.TempDir()), append(c.routes, harness.FreeAddr(t))
 	}
 	for i := range size {
 		c.start(i)
@@ -35,23 +34,18 @@ func startProcesses(t *testing.T, size int, options string) *processes {
 
 func (c *processes) start(i int) {
 	c.t.Helper()
-	var routes []string
-	for _, port := range c.ports {
-		routes = append(routes, fmt.Sprintf(`"nats://127.0.0.1:%d"`, port))
-	}
 	c.servers[i] = harness.StartBinary(c.t, fmt.Sprintf(`
 		server_name: N%d
 		http: "127.0.0.1:-1"
 		jetstream { store_dir: %q, %s }
-		cluster { name: C, listen: "127.0.0.1:%d", routes: [%s] }
 		leafnodes { listen: "127.0.0.1:-1" }
-	`, i, c.dirs[i], c.options, c.ports[i], strings.Join(routes, ",")))
+	`, i, c.dirs[i], c.options)+harness.Cluster{Listen: c.routes[i], Routes: c.routes}.String())
 }
 
 func (c *processes) awaitHealthy() {
 	c.t.Helper()
 	for _, srv := range c.servers {
-		harness.Within(c.t, 2*patience, "the server is healthy", func() bool {
+		harness.Within(c.t, 2*timeout, "the server is healthy", func() bool {
 			code, _ := harness.Get(c.t, srv, "/healthz")
 			return code == http.StatusOK
 		})
@@ -61,13 +55,13 @@ func (c *processes) awaitHealthy() {
 // create retries until the servers can place the stream.
 func (c *processes) create(create func() error) {
 	c.t.Helper()
-	harness.Within(c.t, 2*patience, "the stream is created", func() bool { return create() == nil })
+	harness.Within(c.t, 2*timeout, "the stream is created", func() bool { return create() == nil })
 }
 
 // roles waits until all replicas of a stream are current, and returns their servers, the leader first.
 func (c *processes) roles(js jetstream.JetStream, stream string, replicas int) (servers []int) {
 	c.t.Helper()
-	harness.Within(c.t, 2*patience, "all replicas are current", func() bool {
+	harness.Within(c.t, 2*timeout, "all replicas are current", func() bool {
 		s, err := js.Stream(c.t.Context(), stream)
 		if err != nil || s.CachedInfo().Cluster.Leader == "" {
 			return false

@@ -6,8 +6,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// What a pull that does not wait is told depends on what is there, and on who
-// asked before. [J-38] [J-40]
+// The status of a no_wait pull depends on the pending messages and on earlier pulls. [J-38] [J-40]
 func TestPullsThatDoNotWait(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		const next = "$JS.API.CONSUMER.MSG.NEXT.S.c"
@@ -31,7 +30,7 @@ func TestPullsThatDoNotWait(t *testing.T) {
 		k.hear(t, "to.3 408 Requests Pending",
 			"to.4 400 Bad Request - json: cannot unmarshal string into Go struct field JSApiConsumerGetNextRequest.batch of type int")
 
-		// Whoever asked is gone: nobody waits any more.
+		// The requester is gone, so no pull is waiting.
 		var info struct {
 			Waiting int `json:"num_waiting"`
 		}
@@ -47,8 +46,7 @@ func TestPullsThatDoNotWait(t *testing.T) {
 	})
 }
 
-// A message that is acknowledged after it has been given up is done: a queue
-// does not keep it. [J-27]
+// A message that is acknowledged after max_deliver is done: a work queue removes it. [J-27]
 func TestLateAcknowledgement(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)
@@ -79,7 +77,7 @@ func TestLateAcknowledgement(t *testing.T) {
 	})
 }
 
-// A message that was put off stays put off when the server starts again. [J-43]
+// The delay of a nak survives a restart. [J-43]
 func TestDelayedNakSurvivesRestart(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)

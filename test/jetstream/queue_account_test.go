@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// lending is an account that lets another copy its queues, and that other.
+// lending configures an account that exports its queues for sourcing, and one that imports them.
 const lending = `
 accounts {
 	ORIGIN { jetstream: enabled, users: [ { user: origin, password: pwd } ], exports: [
@@ -37,10 +37,9 @@ func texts(ctx context.Context, t *testing.T, s jetstream.Stream) (list []string
 	return list
 }
 
-// An account copies queues of another from some message on. The server starts again, and
-// the source is taken away and put back: each message comes once, and the queue keeps what
-// the copy has not got. [J-27] [J-93] [A-9]
-func TestQueueIsCopiedToAnotherAccount(t *testing.T) {
+// An account sources queues of another from a start sequence. The server restarts, and the source is removed and added
+// again: each message arrives once, and the queue keeps what has not been sourced. [J-27] [J-93] [A-9]
+func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		conf := withStreams(t) + lending
 		srv := start(t, conf)

@@ -19,7 +19,7 @@ import (
 )
 
 // awaitDetail waits until stream info says why the replicas differ from the assignment.
-func (s *sharedCluster) awaitDetail(nc *nats.Conn, name, want string) {
+func (s *jsCluster) awaitDetail(nc *nats.Conn, name, want string) {
 	s.t.Helper()
 	s.await("stream info names "+want, func() error {
 		if a := s.call(nc, "STREAM.INFO."+name, ""); a.Cluster == nil || a.Cluster.Desired == nil || a.Cluster.Desired.Status.Detail != want {
@@ -30,10 +30,10 @@ func (s *sharedCluster) awaitDetail(nc *nats.Conn, name, want string) {
 }
 
 // awaitNoFiles waits until no server has a directory for a stream, quarantined or not.
-func (s *sharedCluster) awaitNoFiles(name string) {
+func (s *jsCluster) awaitNoFiles(name string) {
 	s.t.Helper()
 	for i := range s.dirs {
-		harness.Until(s.t, "the files are gone", func() bool { return len(must[[]string](s.t)(filepath.Glob(s.folder(i, name)+"*"))) == 0 })
+		harness.Until(s.t, "the files are gone", func() bool { return len(must[[]string](s.t)(filepath.Glob(s.streamDir(i, name)+"*"))) == 0 })
 	}
 }
 
@@ -41,9 +41,9 @@ func (s *sharedCluster) awaitNoFiles(name string) {
 // without it, both ends say what is missing, and it gets its replica by itself.
 func TestAccountComesLateToOneServer(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
-	first := indexOf(s.describeList(0).Leader)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
+	first := indexOf(s.describeMeta(0).Leader)
 	late := 2 // the last by name, so that it is not the one to create the stream
 	if first == late {
 		s.expectCode(s.system(0), "META.LEADER.STEPDOWN", "", 0)
@@ -58,7 +58,7 @@ func TestAccountComesLateToOneServer(t *testing.T) {
 	s.awaitDetail(s.conns[0], "S", "N3: its account is unknown or has no JetStream")
 	s.awaitHealth(late, "?details=true", http.StatusOK, "does not match its assignment: its account is unknown")
 	s.servers[late].Reload(t, whole)
-	s.holders("S", 3)
+	s.awaitPeers("S", 3)
 	harness.Until(t, "the late replica has the message, and nothing is left to say", func() bool {
 		_, body := harness.Get(t, s.servers[late], "/healthz?details=true")
 		return s.readJsz(late).Messages == 1 && !strings.Contains(string(body), "assignment")
@@ -69,8 +69,8 @@ func TestAccountComesLateToOneServer(t *testing.T) {
 // creates it when the file is gone.
 func TestFailedStepIsRetried(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	obstacle := filepath.Dir(s.folder(2, "S"))
+	s := startCluster(t, 3, 0)
+	obstacle := filepath.Dir(s.streamDir(2, "S"))
 	check(t, os.MkdirAll(filepath.Dir(obstacle), 0o700))
 	check(t, os.WriteFile(obstacle, nil, 0o600))
 	s.await("a stream on two of three", func() error {
@@ -79,7 +79,7 @@ func TestFailedStepIsRetried(t *testing.T) {
 	})
 	s.awaitHealth(2, "?details=true", http.StatusServiceUnavailable, "does not match its assignment: its replica is missing: ")
 	check(t, os.Remove(obstacle))
-	s.holders("S", 3)
+	s.awaitPeers("S", 3)
 	s.awaitHealth(2, "", http.StatusOK, "ok")
 }
 
@@ -87,15 +87,15 @@ func TestFailedStepIsRetried(t *testing.T) {
 // another one grows to three. The server gets both when it returns.
 func TestTwoOfThreeCreateAndGrow(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
 	grown := jetstream.StreamConfig{Name: "GROWN"}
 	s.create(grown, 5)
-	at := indexOf(s.holders("GROWN", 1)[0])
+	at := indexOf(s.awaitPeers("GROWN", 1)[0])
 	away, other := (at+1)%3, (at+2)%3
 	for _, i := range []int{at, other} {
 		harness.Until(t, "the places are saved", func() bool {
-			text, _ := os.ReadFile(filepath.Join(s.listFolder(i), "places.meta"))
+			text, _ := os.ReadFile(filepath.Join(s.metaDir(i), "places.meta"))
 			return strings.Contains(string(text), fmt.Sprintf(`"N%d"`, away+1))
 		})
 	}
@@ -115,16 +115,16 @@ func TestTwoOfThreeCreateAndGrow(t *testing.T) {
 	}
 	s.expectCode(s.conns[at], "STREAM.UPDATE.NEW", `{"name":"NEW","num_replicas":5}`, 10005)
 	s.start(away)
-	s.holders("GROWN", 3)
-	s.holders("NEW", 3)
+	s.awaitPeers("GROWN", 3)
+	s.awaitPeers("NEW", 3)
 	harness.Until(t, "it has all messages", func() bool { return s.readJsz(away).Messages == 7 })
 }
 
 // None of many creates at once fails because the servers are busy with each other's.
 func TestManyCreatesAtOnce(t *testing.T) {
 	const streams = 100
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
 	harness.Parallel(t, streams, streams, func(i int) error {
 		m, err := s.conns[i%3].Request(fmt.Sprint(api.Prefix, "STREAM.CREATE.S", i), fmt.Appendf(nil, `{"name":"S%d","num_replicas":3}`, i), time.Minute)
 		if err == nil && strings.Contains(string(m.Data), `"error"`) {
@@ -140,8 +140,8 @@ func TestManyCreatesAtOnce(t *testing.T) {
 // A stream that is created right after one of its name was deleted is a new one, and leaves no files of the old.
 func TestNameIsUsedAgainAtOnce(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
 	for i := range 12 {
 		js := s.clients[i%3]
 		must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3}))
@@ -153,16 +153,16 @@ func TestNameIsUsedAgainAtOnce(t *testing.T) {
 	s.awaitNoFiles("S")
 }
 
-// Two streams with two replicas lose one server. One is deleted, and the other goes on with one replica and all
-// its messages. The server does not bring anything back when it returns.
+// Two streams with two replicas lose one server. One is deleted, and the other continues with one replica and all its
+// messages. The server does not bring anything back when it returns.
 func TestOneOfTwoReplicasIsLost(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
 	on := make(map[string][]string)
 	for _, name := range []string{"KEPT", "GONE"} {
 		s.create(jetstream.StreamConfig{Name: name, Replicas: 2}, 5)
-		on[name] = s.holders(name, 2)
+		on[name] = s.awaitPeers(name, 2)
 	}
 	lost := on["KEPT"][0] // two pairs of three servers have one in common
 	if lost != on["GONE"][0] && lost != on["GONE"][1] {
@@ -180,20 +180,20 @@ func TestOneOfTwoReplicasIsLost(t *testing.T) {
 	}
 	s.expectCode(nc, "STREAM.DELETE.GONE", "", 0)
 	s.expectCode(nc, "STREAM.UPDATE.KEPT", `{"name":"KEPT","num_replicas":1}`, 0)
-	s.holders("KEPT", 1, lost)
+	s.awaitPeers("KEPT", 1, lost)
 	must[*jetstream.PubAck](t)(js.Publish(t.Context(), "KEPT", nil))
 	s.start(indexOf(lost))
 	s.awaitHealth(indexOf(lost), "", http.StatusOK, "ok")
 	s.awaitNoFiles("GONE")
-	s.holders("KEPT", 1, lost)
+	s.awaitPeers("KEPT", 1, lost)
 	s.expectMessages("KEPT", 6)
 }
 
-// Followers start and stop answering direct gets with an update, and one that takes over has the new limits:
+// Followers start and stop answering direct gets with an update, and one that becomes the leader has the new limits:
 // with the old ones it would remove acknowledged messages.
 func TestFollowersAdoptAnUpdate(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	config := jetstream.StreamConfig{Name: "S", Replicas: 3, MaxMsgs: 2, MaxMsgsPerSubject: 2}
 	s.create(config, 2)
 	update := func() { must[jetstream.Stream](t)(s.clients[0].UpdateStream(t.Context(), config)) }
@@ -208,9 +208,9 @@ func TestFollowersAdoptAnUpdate(t *testing.T) {
 	}
 	config.MaxMsgs, config.MaxMsgsPerSubject = 5, -1
 	update()
-	before := s.holders("S", 3)[0]
+	before := s.awaitPeers("S", 3)[0]
 	s.expectCode(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "", 0)
-	harness.Until(t, "another leader", func() bool { return s.holders("S", 3)[0] != before })
+	harness.Until(t, "another leader", func() bool { return s.awaitPeers("S", 3)[0] != before })
 	for range 4 {
 		must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "S", nil))
 	}
@@ -229,7 +229,7 @@ func TestPurgeAccountOnOneServer(t *testing.T) {
 		}
 		return text + "}\n"
 	}
-	s := &sharedCluster{t: t, servers: []harness.Server{harness.StartEmbedded(t, config("A", "B", "C"))}}
+	s := &jsCluster{t: t, servers: []harness.Server{harness.StartEmbedded(t, config("A", "B", "C"))}}
 	for _, name := range []string{"A", "B", "C"} {
 		nc := harness.Connect(t, s.servers[0], nats.UserInfo(name, "x"))
 		s.expectCode(nc, "STREAM.CREATE.F", `{"name":"F"}`, 0)

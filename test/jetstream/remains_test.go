@@ -21,7 +21,7 @@ import (
 )
 
 // awaitReplicas returns the servers that have a stream, its leader first, once there are so many and all are current.
-func (s *sharedCluster) awaitReplicas(nc *nats.Conn, name string, replicas int) (servers []int) {
+func (s *jsCluster) awaitReplicas(nc *nats.Conn, name string, replicas int) (servers []int) {
 	s.t.Helper()
 	s.await("the replicas of "+name, func() error {
 		c := s.call(nc, "STREAM.INFO."+name, "").Cluster
@@ -43,20 +43,20 @@ func (s *sharedCluster) awaitReplicas(nc *nats.Conn, name string, replicas int) 
 // meanwhile is in no file. [J-14]
 func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 	const secret = "what was erased"
-	update := func(s *sharedCluster, nc *nats.Conn, replicas int) {
+	update := func(s *jsCluster, nc *nats.Conn, replicas int) {
 		s.expectCode(nc, "STREAM.UPDATE.S", fmt.Sprintf(`{"name":"S","num_replicas":%d}`, replicas), 0)
 	}
-	erase := func(s *sharedCluster, nc *nats.Conn) { s.expectCode(nc, "STREAM.MSG.DELETE.S", `{"seq":1}`, 0) }
+	erase := func(s *jsCluster, nc *nats.Conn) { s.expectCode(nc, "STREAM.MSG.DELETE.S", `{"seq":1}`, 0) }
 	for name, x := range map[string]struct {
 		far, replicas int
-		drop          func(s *sharedCluster, nc *nats.Conn)
+		drop          func(s *jsCluster, nc *nats.Conn)
 	}{
-		"scaled down": {0, 3, func(s *sharedCluster, nc *nats.Conn) {
+		"scaled down": {0, 3, func(s *jsCluster, nc *nats.Conn) {
 			update(s, nc, 1)
 			s.awaitReplicas(nc, "S", 1)
 			erase(s, nc)
 		}},
-		"survivor of two": {0, 2, func(s *sharedCluster, nc *nats.Conn) {
+		"survivor of two": {0, 2, func(s *jsCluster, nc *nats.Conn) {
 			s.await("no leader", func() error {
 				if c := s.call(nc, "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "" {
 					return fmt.Errorf("%+v", c)
@@ -67,12 +67,12 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 			s.awaitReplicas(nc, "S", 1)
 			erase(s, nc)
 		}},
-		"moved to another cluster": {3, 3, func(s *sharedCluster, nc *nats.Conn) {
+		"moved to another cluster": {3, 3, func(s *jsCluster, nc *nats.Conn) {
 			s.expectCode(nc, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"placement":{"cluster":"FAR"}}`, 0)
 			s.awaitReplicas(nc, "S", 3)
 			erase(s, nc)
 		}},
-		"deleted, and its name used again": {0, 3, func(s *sharedCluster, nc *nats.Conn) {
+		"deleted, and its name used again": {0, 3, func(s *jsCluster, nc *nats.Conn) {
 			erase(s, nc)
 			for range 2 {
 				s.expectCode(nc, "STREAM.DELETE.S", "", 0)
@@ -82,12 +82,12 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startSharing(t, 3+x.far, x.far)
+			s := startCluster(t, 3+x.far, x.far)
 			s.expectCode(s.conns[0], "STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","num_replicas":%d}`, x.replicas), 0)
 			s.awaitReplicas(s.conns[0], "S", x.replicas)
 			must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "S", []byte(secret)))
 			away := slices.Max(s.awaitReplicas(s.conns[0], "S", x.replicas)) // the others connect to the first server
-			harness.Until(t, "the replica has the message", func() bool { return holds(s.folder(away, "S"), secret) })
+			harness.Until(t, "the replica has the message", func() bool { return holds(s.streamDir(away, "S"), secret) })
 			s.stop(away)
 			x.drop(s, s.conns[0])
 			s.start(away)
@@ -96,7 +96,7 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 	}
 }
 
-// quarantineCopy puts a copy of a stream's directory aside, as the server does with a replica that it cannot use.
+// quarantineCopy replicas a stream's directory into quarantine, where the server puts a replica that it cannot use.
 func quarantineCopy(t *testing.T, from, to string) (aside string) {
 	t.Helper()
 	check(t, os.CopyFS(to+"-", os.DirFS(from)))
@@ -114,20 +114,20 @@ func isGone(name string) bool {
 // A quarantined directory stays until its stream is deleted, or its account is purged. [JC-63]
 func TestQuarantineEndsWithItsStream(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	for _, name := range []string{"S", "T"} {
 		s.expectCode(s.conns[0], "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":3}`, name), 0)
 		s.awaitReplicas(s.conns[0], name, 3)
 	}
 	s.stop(2)
-	ofS, ofT := quarantineCopy(t, s.folder(2, "S"), s.folder(2, "S")), quarantineCopy(t, s.folder(2, "T"), s.folder(2, "T"))
-	unknown := quarantineCopy(t, s.folder(2, "S"), s.folder(2, "S")) // of a stream that the meta group has never known
+	ofS, ofT := quarantineCopy(t, s.streamDir(2, "S"), s.streamDir(2, "S")), quarantineCopy(t, s.streamDir(2, "T"), s.streamDir(2, "T"))
+	unknown := quarantineCopy(t, s.streamDir(2, "S"), s.streamDir(2, "S")) // of a stream that the meta group has never known
 	former := s.metaOf(2, "S").StreamMeta
 	former.Created = former.Created.Add(-time.Hour)
 	check(t, layout.WriteStream(vfs.OS{}, unknown, former, ""))
 	s.start(2)
 	s.expectCode(s.conns[0], "STREAM.DELETE.S", "", 0)
-	harness.Until(t, "what was quarantined of S is gone", func() bool { return isGone(ofS) && isGone(s.folder(2, "S")) })
+	harness.Until(t, "what was quarantined of S is gone", func() bool { return isGone(ofS) && isGone(s.streamDir(2, "S")) })
 	if isGone(ofT) || isGone(unknown) {
 		t.Fatal("a directory is gone whose stream was not deleted")
 	}
@@ -151,7 +151,7 @@ func TestAccountRemovedByReload(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	srv := harness.StartEmbedded(t, configOfAccounts(dir, "A", "B"))
-	s := &sharedCluster{t: t, servers: []harness.Server{srv}, dirs: []string{dir}}
+	s := &jsCluster{t: t, servers: []harness.Server{srv}, dirs: []string{dir}}
 	js := must[jetstream.JetStream](t)(jetstream.New(harness.Connect(t, srv, nats.UserInfo("A", "x"))))
 	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 	must[jetstream.Consumer](t)(js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "C"}))
@@ -172,7 +172,7 @@ func TestAccountRemovedByReload(t *testing.T) {
 	}
 
 	srv.Reload(t, configOfAccounts(dir, "B"))
-	quarantineCopy(t, s.folder(0, "S"), s.folder(0, "S"))
+	quarantineCopy(t, s.streamDir(0, "S"), s.streamDir(0, "S"))
 	check(t, metafile.Write(vfs.OS{}, filepath.Join(dir, "readers"), "A", []byte(`[{"stream":"O","name":"reader"}]`)))
 	s.expectCode(s.system(0), "ACCOUNT.PURGE.A", "", 0)
 	for _, name := range []string{"jetstream/A", "readers/A.meta"} {
@@ -185,7 +185,7 @@ func TestAccountRemovedByReload(t *testing.T) {
 // A changed compression applies to the next message, on every replica. [J-77]
 func TestCompressionChangesAtOnce(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.expectCode(s.conns[0], "STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, 0)
 	s.awaitReplicas(s.conns[0], "S", 3)
 	for _, compression := range []string{"s2", "none"} {
@@ -199,8 +199,8 @@ func TestCompressionChangesAtOnce(t *testing.T) {
 				})
 			}
 			for i := range s.dirs {
-				harness.Until(t, "the replica has the messages", func() bool { return holds(s.folder(i, "S"), "behind "+compression+leader) })
-				if plain := holds(s.folder(i, "S"), text); plain != (compression == "none") {
+				harness.Until(t, "the replica has the messages", func() bool { return holds(s.streamDir(i, "S"), "behind "+compression+leader) })
+				if plain := holds(s.streamDir(i, "S"), text); plain != (compression == "none") {
 					t.Errorf("with %s and the %s leader, N%d has the plain text: %v", compression, leader, i+1, plain)
 				}
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// askToRemove sends a call that names a server, and returns the code of its error, 0 for none.
+// askToRemove sends a request that names a server, and returns its error code, 0 for none.
 func askToRemove(t *testing.T, nc *nats.Conn, subject string, server int) jetstream.ErrorCode {
 	t.Helper()
 	var answer struct{ Error jetstream.APIError }
@@ -19,49 +19,49 @@ func askToRemove(t *testing.T, nc *nats.Conn, subject string, server int) jetstr
 	return answer.Error.ErrorCode
 }
 
-// Each server that had a stream at first is taken off it in turn, also the only one of a stream with one copy. The
+// Each server that had a stream at first is taken off it in turn, also the only one of a stream with one replica. The
 // stream has all its messages after each. [JC-35] [JC-36]
-func TestRemovedCopiesLeaveTheStreamWhole(t *testing.T) {
+func TestRemovedReplicasLeaveTheStreamWhole(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 4, 0)
-	s.awaitKeepers(4)
+	s := startCluster(t, 4, 0)
+	s.awaitMetaSize(4)
 	js := s.clients[0]
 	for _, copies := range []int{1, 3} {
 		name := fmt.Sprint("S", copies)
 		s.fill(js, name, copies)
-		for _, server := range s.findCopies(js, name) {
+		for _, server := range s.findReplicas(js, name) {
 			if code := askToRemove(t, s.conns[0], "$JS.API.STREAM.PEER.REMOVE."+name, server); code != 0 {
 				t.Fatalf("taking %s off N%d is refused with %d", name, server+1, code)
 			}
 			s.await(name+" has moved", func() error {
-				if now := s.findCopies(js, name); len(now) != copies || slices.Contains(now, server) {
+				if now := s.findReplicas(js, name); len(now) != copies || slices.Contains(now, server) {
 					return fmt.Errorf("it is on %d", now)
 				}
 				return nil
 			})
-			s.awaitWhole(js, name)
+			s.awaitFilled(js, name)
 		}
-		check(t, js.DeleteStream(t.Context(), name)) // else the last server waits for one to hand it over to
+		check(t, js.DeleteStream(t.Context(), name)) // else the last server waits for another to transfer leadership to
 	}
 }
 
-// A copy that no other server can take is not removed. [JC-35] [JC-36]
-func TestLastCopyIsNotRemoved(t *testing.T) {
+// A replica that no other server can take is not removed. [JC-35] [JC-36]
+func TestLastReplicaIsNotRemoved(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 1, 0)
+	s := startCluster(t, 1, 0)
 	s.fill(s.clients[0], "S", 1)
 	if code := askToRemove(t, s.conns[0], "$JS.API.STREAM.PEER.REMOVE.S", 0); code != 10075 {
-		t.Fatalf("removing the last copy is answered with %d", code)
+		t.Fatalf("removing the last replica is answered with %d", code)
 	}
-	s.awaitWhole(s.clients[0], "S")
+	s.awaitFilled(s.clients[0], "S")
 }
 
-// A server with the only copy of a stream is taken out of the system. No other server begins that stream anew: it
-// is offline, and is back with all its messages when its server is. [JC-37]
+// A server with the only replica of a stream is removed. No other server recreates that stream: it is offline, and is
+// back with all its messages when its server is. [JC-37]
 func TestStreamOfARemovedServerComesBackWhole(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
 	away := s.fill(s.clients[0], "S", 1)
 	here := (away + 1) % 3
 	s.stop(away)
@@ -83,12 +83,12 @@ func TestStreamOfARemovedServerComesBackWhole(t *testing.T) {
 		t.Fatalf("removing the server is refused with %d", code)
 	}
 	s.await("two servers keep the list", func() error {
-		if list := s.describeList(here); list.Size != 2 {
+		if list := s.describeMeta(here); list.Size != 2 {
 			return fmt.Errorf("%d do", list.Size)
 		}
 		return nil
 	})
 	awaitOffline()
 	s.start(away)
-	s.awaitWhole(s.clients[here], "S")
+	s.awaitFilled(s.clients[here], "S")
 }

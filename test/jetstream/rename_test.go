@@ -18,13 +18,13 @@ import (
 )
 
 // configAs returns the configuration of a server that is down, with another name.
-func (s *sharedCluster) configAs(i int, name string) string {
+func (s *jsCluster) configAs(i int, name string) string {
 	s.servers[i] = nil
 	return strings.Replace(s.config(i), fmt.Sprintf("N%d\n", i+1), name+"\n", 1)
 }
 
 // startAs starts a server on its store, under another name.
-func (s *sharedCluster) startAs(i int, name string) {
+func (s *jsCluster) startAs(i int, name string) {
 	s.t.Helper()
 	s.servers[i] = harness.StartEmbedded(s.t, s.configAs(i, name))
 	s.conns[i] = harness.Connect(s.t, s.servers[i], nats.UserInfo("a", "a"))
@@ -32,7 +32,7 @@ func (s *sharedCluster) startAs(i int, name string) {
 }
 
 // expectRefusedAs checks that a server does not start under the name of another member, and says what to do.
-func (s *sharedCluster) expectRefusedAs(i int, name string) {
+func (s *jsCluster) expectRefusedAs(i int, name string) {
 	s.t.Helper()
 	file := filepath.Join(s.t.TempDir(), "server.conf")
 	check(s.t, os.WriteFile(file, []byte("listen: \"127.0.0.1:-1\"\n"+s.configAs(i, name)), 0o600))
@@ -51,7 +51,7 @@ func (s *sharedCluster) expectRefusedAs(i int, name string) {
 // Two servers cannot swap their names at once. They can by way of a third name, and keep their streams. [JC-37]
 func TestServersSwapNames(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	on := make([]string, 3)
 	for i := 0; slices.Contains(on, ""); i++ {
 		name := fmt.Sprint("S", i)
@@ -75,34 +75,34 @@ func TestServersSwapNames(t *testing.T) {
 		for i := range s.servers {
 			s.awaitHealth(i, "", http.StatusOK, "ok")
 		}
-		if got := s.holders(on[step.server], 1)[0]; got != step.name {
+		if got := s.awaitPeers(on[step.server], 1)[0]; got != step.name {
 			t.Fatalf("the stream of %s is on %s", step.name, got)
 		}
 		s.fill(s.clients[step.server^1], "AFTER"+step.name, 3) // so all have seen the new assignment
 	}
 	for _, name := range on {
-		s.awaitWhole(s.clients[2], name)
+		s.awaitFilled(s.clients[2], name)
 	}
 }
 
 // A removed server stays out under a new name, and serves the stream that only it has. [JC-37]
 func TestRemovedServerIsRenamed(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "THREE", 3)
 	at := s.fill(s.clients[0], "ONE", 1)
 	system := s.system((at + 1) % 3)
 	s.expectCode(system, "SERVER.REMOVE", peerRequest(at), 0)
-	s.holders("THREE", 2, fmt.Sprint("N", at+1))
+	s.awaitPeers("THREE", 2, fmt.Sprint("N", at+1))
 	s.stop(at)
 	s.startAs(at, "N9")
-	s.awaitWhole(s.clients[at], "ONE")
+	s.awaitFilled(s.clients[at], "ONE")
 	s.awaitHealth(at, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
-	s.awaitKeepers(2)
-	s.holders("THREE", 2, "N9")
+	s.awaitMetaSize(2)
+	s.awaitPeers("THREE", 2, "N9")
 	s.expectCode(system, "SERVER.ADMIT", `{"peer":"N9"}`, 0)
-	s.awaitKeepers(3)
-	s.holders("THREE", 3)
+	s.awaitMetaSize(3)
+	s.awaitPeers("THREE", 3)
 	s.awaitHealth(at, "", http.StatusOK, "ok")
 }
 
@@ -110,7 +110,7 @@ func TestRemovedServerIsRenamed(t *testing.T) {
 // the meta leader. Its replicas stay in its cluster. [JC-37]
 func TestMembershipAcrossGateways(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 5, 3)
+	s := startCluster(t, 5, 3)
 	system := s.system(0)
 	if indexOf(s.readJsz(0).Meta.Leader) >= 2 {
 		s.expectCode(system, "META.LEADER.STEPDOWN", `{"placement":{"cluster":"NEAR"}}`, 0)
@@ -120,23 +120,23 @@ func TestMembershipAcrossGateways(t *testing.T) {
 	for i := 0; one == ""; i++ {
 		name := fmt.Sprint("ONE", i)
 		s.create(jetstream.StreamConfig{Name: name, Placement: &jetstream.Placement{Cluster: "FAR"}}, 2)
-		if s.holders(name, 1)[0] == "N5" {
+		if s.awaitPeers(name, 1)[0] == "N5" {
 			one = name
 		}
 	}
 	s.stop(4)
 	s.startAs(4, "N9")
-	s.holders("S", 3, "N5")
-	s.holders(one, 1, "N5")
-	s.awaitKeepers(5)
+	s.awaitPeers("S", 3, "N5")
+	s.awaitPeers(one, 1, "N5")
+	s.awaitMetaSize(5)
 
 	s.expectCode(system, "SERVER.REMOVE", `{"peer":"N9"}`, 0)
 	s.awaitHealth(4, "", http.StatusServiceUnavailable, "SERVER.ADMIT")
-	s.awaitKeepers(4)
-	s.holders("S", 2, "N9", "N1", "N2")
+	s.awaitMetaSize(4)
+	s.awaitPeers("S", 2, "N9", "N1", "N2")
 	s.expectCode(system, "SERVER.ADMIT", `{"peer":"N9"}`, 0)
-	s.holders("S", 3, "N1", "N2")
-	s.awaitKeepers(5)
+	s.awaitPeers("S", 3, "N1", "N2")
+	s.awaitMetaSize(5)
 	s.expectMessages("S", 3)
 	s.expectMessages(one, 2)
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A mirror that is opened only when the meta group has followed its server's rename goes on copying.
+// A mirror that is opened only when the meta group has followed its server's rename keeps mirroring.
 func TestMirrorOfARenamedServer(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
 	s.create(jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}, 0)
-	holder := indexOf(s.holders("M", 1)[0])
+	holder := indexOf(s.awaitPeers("M", 1)[0])
 	s.stop(holder)
 	s.await("a message while the mirror is away", func() error {
 		_, err := s.clients[(holder+1)%3].Publish(t.Context(), "S", []byte("2"), jetstream.WithMsgID("2"))
@@ -38,21 +38,21 @@ func TestMirrorOfARenamedServer(t *testing.T) {
 // They leave no directories, which would be served after a restart.
 func TestRefusedCreateLeavesNothing(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	const rounds = 4
 	for round := range rounds {
 		var creators sync.WaitGroup
 		for i := range 6 {
 			name := fmt.Sprintf("S%d-%d", round, i)
 			creators.Go(func() {
-				s.conns[i%3].Request(api.Prefix+"STREAM.CREATE."+name, fmt.Appendf(nil, `{"name":%q,"subjects":["s%d"],"num_replicas":3}`, name, round), patience)
+				s.conns[i%3].Request(api.Prefix+"STREAM.CREATE."+name, fmt.Appendf(nil, `{"name":%q,"subjects":["s%d"],"num_replicas":3}`, name, round), timeout)
 			})
 		}
 		creators.Wait()
 	}
 	for i := range s.servers {
 		harness.Until(t, "the server has one directory for each subject", func() bool {
-			return len(must[[]string](t)(filepath.Glob(s.folder(i, "S*")))) == rounds
+			return len(must[[]string](t)(filepath.Glob(s.streamDir(i, "S*")))) == rounds
 		})
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A nats-server acknowledges what is in the logs of a stream's copies, and writes the stream's blocks later.
-// Here all three are killed in the middle of such a write: the midges in their place have the same
-// messages under the same sequences, and nothing that was removed or refused.
+// A nats-server acknowledges what is in the logs of a stream's replicas, and writes the stream's blocks later. Here
+// all three are killed in the middle of such a write: the midges in their place have the same messages under the same
+// sequences, and nothing that was removed or refused.
 func TestReplacedClusterHasWhatWasOnlyLogged(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		c := newReplacedCluster(t)
@@ -38,7 +38,7 @@ func TestReplacedClusterHasWhatWasOnlyLogged(t *testing.T) {
 		c.start(harness.StartBinary, 0, 1, 2)
 		js = c.client()
 		for name := range want {
-			c.whole(js, name)
+			c.awaitCurrent(js, name)
 		}
 		got := inventory(t, js.Conn())
 		for name, w := range want {
@@ -69,7 +69,7 @@ func (c *replacedCluster) fillLogs(js jetstream.JetStream) {
 			answer, err := nc.Request("$JS.API.STREAM.CREATE."+name, config, time.Second)
 			return err == nil && !bytes.Contains(answer.Data, []byte(`"error"`))
 		})
-		c.whole(js, name) // a copy that has to catch up would have the log shortened
+		c.awaitCurrent(js, name) // a replica that has to catch up would have the log shortened
 		ask(name+".first", "first")
 	}
 
@@ -97,7 +97,8 @@ func (c *replacedCluster) fillLogs(js jetstream.JetStream) {
 	}
 }
 
-// cutBlocks leaves of each stream in a server's folder the first message, the beginning of the second, and no index.
+// cutBlocks leaves of each stream in a server's directory the first message, the beginning of the second, and no
+// index.
 func cutBlocks(t *testing.T, dir string) {
 	t.Helper()
 	for _, name := range must[[]string](t)(filepath.Glob(filepath.Join(dir, "jetstream", "$G", "streams", "*", "msgs", "*"))) {
@@ -110,9 +111,9 @@ func cutBlocks(t *testing.T, dir string) {
 	}
 }
 
-// A stream does not begin with a copy that has a damaged message if another copy is sound. Where all are
+// A stream does not begin with a replica that has a damaged message if another replica is sound. Where all are
 // damaged, those that are not chosen stay: they have what the chosen one lacks.
-func TestReplacedClusterAvoidsDamagedCopies(t *testing.T) {
+func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 	t.Parallel()
 	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
 	c := newReplacedCluster(t)
@@ -120,7 +121,7 @@ func TestReplacedClusterAvoidsDamagedCopies(t *testing.T) {
 	js := c.client()
 	for _, name := range []string{"ONE_SOUND", "NONE_SOUND"} {
 		c.create(js, name)
-		c.whole(js, name)
+		c.awaitCurrent(js, name)
 		for n := range 5 {
 			must[*jetstream.PubAck](t)(js.Publish(t.Context(), name, fmt.Append(nil, "message ", n)))
 		}
@@ -152,12 +153,12 @@ func TestReplacedClusterAvoidsDamagedCopies(t *testing.T) {
 	c.start(harness.StartBinary, 0, 1, 2)
 	js = c.client()
 	for name, want := range map[string]uint64{"ONE_SOUND": 5, "NONE_SOUND": 4} {
-		c.whole(js, name)
+		c.awaitCurrent(js, name)
 		if st := must[jetstream.Stream](t)(js.Stream(t.Context(), name)).CachedInfo().State; st.Msgs != want || st.LastSeq != 5 {
 			t.Errorf("%s has %d messages up to %d, want %d up to 5", name, st.Msgs, st.LastSeq, want)
 		}
 	}
-	harness.Within(t, time.Minute, "two servers name the copy that they keep", func() bool {
+	harness.Within(t, time.Minute, "two servers name the replica that they keep", func() bool {
 		logs := c.servers[0].Log() + c.servers[1].Log() + c.servers[2].Log()
 		return strings.Count(logs, "lost by the replica from which the stream was bootstrapped") == 2
 	})

@@ -78,7 +78,7 @@ func (c *replacedCluster) kill(i int) {
 	c.servers[i] = nil
 }
 
-// ledger has what publishers were told.
+// ledger records the acknowledgements of the publishers.
 type ledger struct {
 	mu     sync.Mutex
 	stored map[uint64]string // by sequence
@@ -156,8 +156,8 @@ func (l *ledger) check(t *testing.T, js jetstream.JetStream, name string) {
 	t.Logf("%s: %d messages were acknowledged, %d are there, %d are missing", name, len(l.stored), len(have), missing)
 }
 
-// whole waits until a stream has all its copies, and returns who leads it.
-func (c *replacedCluster) whole(js jetstream.JetStream, name string) (leader string) {
+// awaitCurrent waits until all replicas of a stream are current, and returns its leader.
+func (c *replacedCluster) awaitCurrent(js jetstream.JetStream, name string) (leader string) {
 	c.t.Helper()
 	last := error(nil)
 	defer func() {
@@ -184,7 +184,7 @@ func (c *replacedCluster) whole(js jetstream.JetStream, name string) (leader str
 	return leader
 }
 
-// consume has a new consumer do some messages.
+// consume has a new consumer acknowledge some messages.
 func (c *replacedCluster) consume(js jetstream.JetStream, name string, count, replicas int) {
 	c.t.Helper()
 	cfg := jetstream.ConsumerConfig{Durable: name, Replicas: replicas, AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour}
@@ -199,7 +199,7 @@ func (c *replacedCluster) consume(js jetstream.JetStream, name string, count, re
 	})
 }
 
-// askFloor waits until a consumer has a leader that knows of its work, and returns how many messages it has done.
+// askFloor waits until a consumer has a leader that knows its state, and returns its ack floor.
 func (c *replacedCluster) askFloor(js jetstream.JetStream, name string) (done uint64) {
 	c.t.Helper()
 	harness.Within(c.t, time.Minute, name+" has a leader", func() bool {
@@ -214,7 +214,7 @@ func (c *replacedCluster) askFloor(js jetstream.JetStream, name string) (done ui
 	return done
 }
 
-// hasDone checks how many messages a consumer has done.
+// hasDone checks how many messages a consumer has acknowledged.
 func (c *replacedCluster) hasDone(js jetstream.JetStream, name string, count uint64) {
 	c.t.Helper()
 	i := must[jetstream.Consumer](c.t)(js.Consumer(c.t.Context(), "ORDERS", name)).CachedInfo()
@@ -223,9 +223,9 @@ func (c *replacedCluster) hasDone(js jetstream.JetStream, name string, count uin
 	}
 }
 
-// Three nats-servers are killed one after the other while clients publish, and midges started in
-// their place, all at once: the streams have their copies again, and everything that was acknowledged
-// is in them. One that was deleted when the first server was gone already does not come back.
+// Three nats-servers are killed one after the other while clients publish, and midges started in their place, all at
+// once: the streams have their replicas again, and everything that was acknowledged is in them. One that was deleted
+// when the first server was gone already does not come back.
 func TestReplacedCluster(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		c := newReplacedCluster(t)
@@ -258,7 +258,7 @@ func TestReplacedCluster(t *testing.T) {
 		}
 		c.start(harness.StartBinary, 0, 1, 2)
 		js = c.client()
-		c.whole(js, "ORDERS")
+		c.awaitCurrent(js, "ORDERS")
 		l.check(t, js, "ORDERS")
 		if got := c.askFloor(js, "PACK"); got < done || got > 50 {
 			t.Errorf("the consumer has done %d messages of 50, and the old cluster knew of %d", got, done)
@@ -266,14 +266,14 @@ func TestReplacedCluster(t *testing.T) {
 		if _, err := js.Stream(ctx, "GONE"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			t.Errorf("the stream that was deleted: %v", err)
 		}
-		harness.Within(t, time.Minute, "its copy is kept", func() bool {
+		harness.Within(t, time.Minute, "its replica is kept", func() bool {
 			kept, err := filepath.Glob(filepath.Join(c.dirs[0], "jetstream", "$G", "GONE.aside-*"))
 			return err == nil && len(kept) == 1
 		})
 	})
 }
 
-// create makes a stream with three copies, as soon as the cluster can.
+// create makes a stream with three replicas, as soon as the cluster can.
 func (c *replacedCluster) create(js jetstream.JetStream, name string) {
 	c.t.Helper()
 	harness.Within(c.t, time.Minute, "the cluster makes a stream", func() bool {
@@ -296,9 +296,9 @@ func startCurrentCluster(t *testing.T) (*replacedCluster, jetstream.JetStream, *
 	return c, js, l
 }
 
-// Three nats-servers are replaced one after the other while clients publish. When the last one is gone
-// the streams go on, with everything that was acknowledged and with all copies. A consumer that had a single
-// copy goes on too, wherever that was.
+// Three nats-servers are replaced one after the other while clients publish. When the last one is gone the streams
+// continue, with everything that was acknowledged and with all replicas. A consumer that had a single replica
+// continues too, wherever that was.
 func TestClusterReplacedOneByOne(t *testing.T) {
 	t.Parallel()
 	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
@@ -312,7 +312,7 @@ func TestClusterReplacedOneByOne(t *testing.T) {
 		}
 	}
 	js = c.client()
-	c.whole(js, "ORDERS")
+	c.awaitCurrent(js, "ORDERS")
 	later := c.publishAll("ORDERS")
 	later.grows(t, 100)
 	later.end()
@@ -322,9 +322,9 @@ func TestClusterReplacedOneByOne(t *testing.T) {
 	c.hasDone(js, "SINGLE", 10)
 }
 
-// Two servers of a cluster put a stream together without the third. When that one comes, it has messages
-// that nobody was told of: it gets a copy like the others', and what it had is kept and named.
-func TestLateCopyHasMore(t *testing.T) {
+// Two servers of a cluster migrate a stream without the third. When that one starts, it has messages that were never
+// acknowledged: it gets a replica like the others', and its old files are kept and named in the log.
+func TestLateReplicaHasMore(t *testing.T) {
 	t.Parallel()
 	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
 	c, js, l := startCurrentCluster(t)
@@ -350,9 +350,9 @@ func TestLateCopyHasMore(t *testing.T) {
 	})
 	l.check(t, js, "ORDERS")
 	c.start(harness.StartBinary, late)
-	c.whole(js, "ORDERS")
+	c.awaitCurrent(js, "ORDERS")
 	l.check(t, js, "ORDERS")
-	harness.Within(t, time.Minute, "the other copy is named", func() bool {
+	harness.Within(t, time.Minute, "the other replica is named", func() bool {
 		return strings.Contains(c.servers[late].Log(), "did not have when the stream was bootstrapped")
 	})
 }

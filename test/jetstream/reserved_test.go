@@ -33,8 +33,8 @@ func callAPI(t *testing.T, nc *nats.Conn, request, body string) {
 	}
 }
 
-// outputs are the ways in which a user has the server publish to a subject. The user's stream OWN
-// has one empty message. A way that needs a reply subject cannot name one below $JS.
+// outputs are the ways in which a user can make the server publish to a subject. The user's stream OWN has one empty
+// message. A way that needs a reply subject cannot name one below $JS.
 var outputs = map[string]struct {
 	reply bool
 	send  func(t *testing.T, srv harness.Server, nc *nats.Conn, to string)
@@ -47,7 +47,7 @@ var outputs = map[string]struct {
 		callAPI(t, nc, "STREAM.CREATE.R", fmt.Sprintf(`{"name":"R","subjects":["r","s"],"allow_msg_schedules":true,"republish":{"src":"r","dest":%q}}`, to))
 		must[*nats.Msg](t)(nc.RequestMsg(&nats.Msg{Subject: "s", Header: nats.Header{
 			"Nats-Schedule": {"@at " + time.Now().UTC().Format(time.RFC3339)}, "Nats-Schedule-Target": {"r"},
-		}}, patience))
+		}}, timeout))
 	}},
 	"delivery": {false, func(t *testing.T, _ harness.Server, nc *nats.Conn, to string) {
 		callAPI(t, nc, "CONSUMER.CREATE.OWN.c", fmt.Sprintf(`{"stream_name":"OWN","config":{"name":"c","deliver_subject":%q}}`, to))
@@ -151,7 +151,7 @@ const twoAccounts = `accounts {
 // the consumer is. [P-31]
 func TestServerOutputIsNoAcknowledgement(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx, js := t.Context(), s.clients[0]
 	jobs := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy}))
 	worker := must[jetstream.Consumer](t)(jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "w"}))

@@ -23,7 +23,7 @@ func tryRestore(nc *nats.Conn, cfg jetstream.StreamConfig, chunks [][]byte) (ref
 	}
 	answer.Subject = "$JS.API.STREAM.RESTORE." + cfg.Name
 	for _, body := range append(append([][]byte{request}, chunks...), nil) {
-		m, err := nc.Request(answer.Subject, body, patience)
+		m, err := nc.Request(answer.Subject, body, timeout)
 		if err == nil && len(m.Data) > 0 {
 			err = json.Unmarshal(m.Data, &answer)
 		}
@@ -38,7 +38,7 @@ func tryRestore(nc *nats.Conn, cfg jetstream.StreamConfig, chunks [][]byte) (ref
 // replica counts. The account may have 2 MB on disk and 1 MB in memory. [J-121] [JC-60]
 func TestRestoresInAClusterShareTheLimits(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	js := s.clients[0]
 	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
 	for range 6 {
@@ -90,5 +90,5 @@ func TestRestoresInAClusterShareTheLimits(t *testing.T) {
 	if refusal, err := tryRestore(s.conns[0], jetstream.StreamConfig{Name: "S", Replicas: 3}, chunks); refusal != "" || err != nil {
 		t.Fatalf("one restore that fits: %s, %v", refusal, err)
 	}
-	s.holders("S", 3)
+	s.awaitPeers("S", 3)
 }

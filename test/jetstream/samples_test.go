@@ -18,7 +18,7 @@ import (
 	"github.com/midge-nats/midge/test/samples"
 )
 
-// sample is a store or a backup of a real server, with what that server says is in it.
+// sample is a store or a backup of a nats-server, with what that server says is in it.
 type sample struct {
 	samples.Sample `json:"-"`
 	Key, Cipher    string
@@ -38,7 +38,7 @@ type sampleMessage struct {
 	Time                           time.Time
 }
 
-// sampleConsumer is the part of a consumer's information that a takeover keeps.
+// sampleConsumer is the part of a consumer's information that a migration keeps.
 type sampleConsumer struct {
 	Name      string
 	Delivered samplePosition
@@ -123,10 +123,10 @@ func messageOf(t *testing.T, nc *nats.Conn, stream string, seq uint64, long bool
 	return m
 }
 
-// What servers of several releases have stored is whole when midge starts in their place,
-// and when the command has taken it over before. The originals stay. Where a server has
-// ruined the configuration of its streams, the operator names another.
-func TestSamplesAreTakenOver(t *testing.T) {
+// What servers of several releases have stored is whole when midge starts in their place, and when the command has
+// migrated it beforehand. The originals stay. Where a server has ruined the configuration of its streams, the operator
+// names another.
+func TestSamplesAreMigrated(t *testing.T) {
 	eachSample(t, samples.Store, func(t *testing.T, s *sample) {
 		lost := strings.Contains(s.Name, "lostkey")
 		for _, command := range []bool{false, true} {
@@ -137,7 +137,7 @@ func TestSamplesAreTakenOver(t *testing.T) {
 			check(t, os.CopyFS(filepath.Join(dir, "jetstream"), os.DirFS(filepath.Join(s.Dir, "jetstream"))))
 			before := checksums(t, dir)
 			if command {
-				s.takeOver(t, dir, lost)
+				s.migrate(t, dir, lost)
 			}
 			srv := harness.StartBinary(t, s.config(dir))
 			s.compare(t, srv)
@@ -152,8 +152,8 @@ func TestSamplesAreTakenOver(t *testing.T) {
 	})
 }
 
-// takeOver runs midge store import, with the streams' configurations if they are lost.
-func (s *sample) takeOver(t *testing.T, dir string, lost bool) {
+// migrate runs midge store import, with the streams' configurations if they are lost.
+func (s *sample) migrate(t *testing.T, dir string, lost bool) {
 	t.Helper()
 	server := filepath.Join(t.TempDir(), "server.conf")
 	check(t, os.WriteFile(server, []byte("port: -1\n"+s.config(dir)), 0o600))

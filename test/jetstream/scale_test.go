@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// apiAnswer has the members of all answers that these tests read.
-type apiAnswer struct {
+// apiResponse has the fields of all responses that these tests read.
+type apiResponse struct {
 	Error     *api.Error       `json:"error"`
 	Cluster   *api.ClusterInfo `json:"cluster"`
 	Success   bool             `json:"success"`
@@ -23,18 +23,18 @@ type apiAnswer struct {
 }
 
 // code returns the error's number, 0 for none.
-func (a *apiAnswer) code() int {
+func (a *apiResponse) code() int {
 	if a.Error == nil {
 		return 0
 	}
 	return int(a.Error.ErrCode)
 }
 
-// call makes a call of the API. It is repeated while nobody answers, as happens between two leaders.
-func (s *sharedCluster) call(nc *nats.Conn, subject, body string) *apiAnswer {
+// call sends an API request. It retries while there is no response, as between two leaders.
+func (s *jsCluster) call(nc *nats.Conn, subject, body string) *apiResponse {
 	s.t.Helper()
-	a := new(apiAnswer)
-	s.await("an answer to "+subject, func() error {
+	a := new(apiResponse)
+	s.await("a response to "+subject, func() error {
 		m, err := nc.Request(api.Prefix+subject, []byte(body), 3*time.Second)
 		if err != nil {
 			return err
@@ -45,18 +45,18 @@ func (s *sharedCluster) call(nc *nats.Conn, subject, body string) *apiAnswer {
 }
 
 // client returns the connection to the first server that runs.
-func (s *sharedCluster) client() (*nats.Conn, jetstream.JetStream) {
+func (s *jsCluster) client() (*nats.Conn, jetstream.JetStream) {
 	i := slices.IndexFunc(s.clients, func(js jetstream.JetStream) bool { return js != nil })
 	return s.conns[i], s.clients[i]
 }
 
-// holders waits until a stream has so many current copies and no others, none of them on the servers
-// in not, and returns their servers, the leader first.
-func (s *sharedCluster) holders(name string, copies int, not ...string) (servers []string) {
+// awaitPeers waits until a stream has exactly so many current replicas, none of them on the servers in not, and
+// returns their servers, the leader first.
+func (s *jsCluster) awaitPeers(name string, copies int, not ...string) (servers []string) {
 	s.t.Helper()
 	nc, _ := s.client()
 	s.await(fmt.Sprint(copies, " copies of ", name), func() error {
-		var a apiAnswer
+		var a apiResponse
 		m, err := nc.Request(api.Prefix+"STREAM.INFO."+name, nil, 500*time.Millisecond)
 		if err == nil {
 			err = json.Unmarshal(m.Data, &a)
@@ -81,7 +81,7 @@ func (s *sharedCluster) holders(name string, copies int, not ...string) (servers
 }
 
 // create makes a stream of its own name, and stores messages with the ids 1, 2 and so on in it.
-func (s *sharedCluster) create(config jetstream.StreamConfig, messages int) jetstream.Stream {
+func (s *jsCluster) create(config jetstream.StreamConfig, messages int) jetstream.Stream {
 	s.t.Helper()
 	_, js := s.client()
 	var st jetstream.Stream
@@ -89,7 +89,7 @@ func (s *sharedCluster) create(config jetstream.StreamConfig, messages int) jets
 		st, err = js.CreateStream(s.t.Context(), config)
 		return err
 	})
-	s.holders(config.Name, max(config.Replicas, 1))
+	s.awaitPeers(config.Name, max(config.Replicas, 1))
 	for i := 1; i <= messages; i++ {
 		if _, err := js.Publish(s.t.Context(), config.Name, fmt.Append(nil, i), jetstream.WithMsgID(fmt.Sprint(i))); err != nil {
 			s.t.Fatal(err)
@@ -98,23 +98,23 @@ func (s *sharedCluster) create(config jetstream.StreamConfig, messages int) jets
 	return st
 }
 
-// scale gives a stream another number of copies, and returns their servers when that is done.
-func (s *sharedCluster) scale(config jetstream.StreamConfig, copies int) []string {
+// scale gives a stream another number of replicas, and returns their servers when that is done.
+func (s *jsCluster) scale(config jetstream.StreamConfig, copies int) []string {
 	s.t.Helper()
 	config.Replicas = copies
 	_, js := s.client()
 	if _, err := js.UpdateStream(s.t.Context(), config); err != nil {
-		s.t.Fatalf("%d copies of %s: %v", copies, config.Name, err)
+		s.t.Fatalf("%d replicas of %s: %v", copies, config.Name, err)
 	}
-	return s.holders(config.Name, copies)
+	return s.awaitPeers(config.Name, copies)
 }
 
 // takeNext has a consumer deliver its next message, which must have a sequence, and acknowledges it.
-func (s *sharedCluster) takeNext(stream, consumer string, seq uint64) {
+func (s *jsCluster) takeNext(stream, consumer string, seq uint64) {
 	s.t.Helper()
 	_, js := s.client()
 	var c jetstream.Consumer
-	s.await("consumer "+consumer, func() (err error) { // a stream that goes back to one copy is closed for a moment
+	s.await("consumer "+consumer, func() (err error) { // a stream that goes back to one replica is closed for a moment
 		c, err = js.Consumer(s.t.Context(), stream, consumer)
 		return err
 	})
@@ -131,11 +131,11 @@ func (s *sharedCluster) takeNext(stream, consumer string, seq uint64) {
 	}
 }
 
-// A consumer with mem_storage keeps its place while its stream gets copies, changes its leader and
-// goes back to one copy. Another one, which asked for three copies, has that number lowered. [JC-33] [JC-52]
+// A consumer with mem_storage keeps its place while its stream gets replicas, changes its leader and goes back to one
+// replica. Another one, which asked for three replicas, has that number lowered. [JC-33] [JC-52]
 func TestConsumersFollowTheirStream(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	config := jetstream.StreamConfig{Name: "S"}
 	st := s.create(config, 4)
 	add := func(name string) {
@@ -154,7 +154,7 @@ func TestConsumersFollowTheirStream(t *testing.T) {
 
 	s.call(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "")
 	s.await("another leader", func() error {
-		if s.holders("S", 3)[0] == leader {
+		if s.awaitPeers("S", 3)[0] == leader {
 			return errors.New(leader + " leads")
 		}
 		return nil
@@ -174,11 +174,11 @@ func TestConsumersFollowTheirStream(t *testing.T) {
 	}
 }
 
-// A stream in memory with one copy gets two more. It keeps its messages, the ids of those that are gone
-// too, and its consumer. [JC-32]
+// A stream in memory with one replica gets two more. It keeps its messages, the ids of those that are gone too, and
+// its consumer. [JC-32]
 func TestStreamInMemoryGrows(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	config := jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage, Retention: jetstream.WorkQueuePolicy}
 	st := s.create(config, 3)

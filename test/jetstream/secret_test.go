@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// readable names the files below a folder that hold a text.
+// readable names the files below a directory that hold a text.
 func readable(t *testing.T, dir, text string) (files []string) {
 	t.Helper()
 	check(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -29,8 +29,8 @@ func readable(t *testing.T, dir, text string) (files []string) {
 	return files
 }
 
-// What is stored under a key cannot be read without it, on disk or by a server
-// with another one, which leaves it as it is; the key can be changed. [J-127]
+// An encrypted store is unreadable on disk and for a server with another key, which leaves it untouched. The key can
+// be rotated. [J-127]
 func TestEncryption(t *testing.T) {
 	for _, cipher := range []string{"chachapoly", "aes"} {
 		t.Run(cipher, func(t *testing.T) {
@@ -73,8 +73,7 @@ func TestEncryption(t *testing.T) {
 	}
 }
 
-// has compares all messages of the stream S with what was published, and looks
-// that its consumer has kept its place.
+// has compares all messages of stream S with what was published, and checks that its consumer has kept its position.
 func has(t *testing.T, srv harness.Server, text string, n int) {
 	t.Helper()
 	ctx, js := open(t, srv)

@@ -40,8 +40,8 @@ func TestWaitingPullsShare(t *testing.T) {
 	})
 }
 
-// A mirror that is near answers direct gets for its origin, and the consumer by
-// which it reads is nobody's business. [J-94] [J-95]
+// A mirror on the same server serves direct gets for its origin, and the consumer by which it reads is hidden. [J-94]
+// [J-95]
 func TestMirrorSharesDirectGets(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -53,7 +53,7 @@ func TestMirrorSharesDirectGets(t *testing.T) {
 		}
 		answered := map[string]bool{}
 		harness.Until(t, "both have answered", func() bool {
-			m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o", nil, patience))
+			m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o", nil, timeout))
 			if string(m.Data) != "x" {
 				t.Fatalf("answered %q %v", m.Data, m.Header)
 			}
@@ -69,8 +69,8 @@ func TestMirrorSharesDirectGets(t *testing.T) {
 	})
 }
 
-// A mirror that renames what it copies does not answer for its origin: there would be no message of
-// that subject. [J-94]
+// A mirror that transforms subjects does not serve direct gets for its origin: it has no message under the original
+// subject. [J-94]
 func TestMirrorWithOtherSubjectsIsNotAsked(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -81,14 +81,14 @@ func TestMirrorWithOtherSubjectsIsNotAsked(t *testing.T) {
 		}}))
 		harness.Until(t, "it is copied", func() bool { return must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).State.Msgs == 1 })
 		for range 50 {
-			if m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o.1", nil, patience)); m.Header.Get("Nats-Stream") != "ORIGIN" {
+			if m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o.1", nil, timeout)); m.Header.Get("Nats-Stream") != "ORIGIN" {
 				t.Fatalf("answered %v", m.Header)
 			}
 		}
 	})
 }
 
-// A stream has so many consumers as it says, or else as the server does. [J-50]
+// A stream's max_consumers applies, or else the server's default. [J-50]
 func TestConsumersAreCounted(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q, limits { default_max_consumers: 2 } }", t.TempDir()))

@@ -61,8 +61,7 @@ func TestStreamLife(t *testing.T) {
 	})
 }
 
-// Publishers say what they expect and are told when it is not so; ids make a
-// message one, however often it is sent.
+// Publishes with unmet expectations are refused, and message IDs deduplicate.
 func TestPublishExpectations(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -89,7 +88,7 @@ func TestPublishExpectations(t *testing.T) {
 	})
 }
 
-// Thousands of publishes may be under way at once; each is acknowledged once.
+// Thousands of publishes may be in flight at once; each is acknowledged once.
 func TestAsyncPublish(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -101,7 +100,7 @@ func TestAsyncPublish(t *testing.T) {
 		}
 		select {
 		case <-js.PublishAsyncComplete():
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatal("publishes are not acknowledged")
 		}
 		for i, f := range futures {
@@ -120,8 +119,7 @@ func TestAsyncPublish(t *testing.T) {
 	})
 }
 
-// What was acknowledged is there after a restart, consumers go on where they
-// were, and no sequence is used twice.
+// What was acknowledged is there after a restart, consumers continue where they were, and no sequence is used twice.
 func TestRestartKeepsEverything(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)
@@ -151,7 +149,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 	})
 }
 
-// The older interface: publish, subscribe by push and pull, ordered.
+// The legacy API: publish, subscribe by push and pull, ordered.
 func TestLegacyInterface(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
@@ -162,25 +160,25 @@ func TestLegacyInterface(t *testing.T) {
 		}
 		push := must[*nats.Subscription](t)(js.SubscribeSync("l.>", nats.Durable("push"), nats.AckExplicit()))
 		for i := range 5 {
-			m := must[*nats.Msg](t)(push.NextMsg(patience))
+			m := must[*nats.Msg](t)(push.NextMsg(timeout))
 			if m.Subject != fmt.Sprintf("l.%d", i) {
 				t.Fatalf("push delivered %q as number %d", m.Subject, i)
 			}
 			check(t, m.AckSync())
 		}
 		pull := must[*nats.Subscription](t)(js.PullSubscribe("l.>", "pull"))
-		msgs := must[[]*nats.Msg](t)(pull.Fetch(5, nats.MaxWait(patience)))
+		msgs := must[[]*nats.Msg](t)(pull.Fetch(5, nats.MaxWait(timeout)))
 		if len(msgs) != 5 {
 			t.Fatalf("fetched %d", len(msgs))
 		}
 		ordered := must[*nats.Subscription](t)(js.SubscribeSync("l.>", nats.OrderedConsumer()))
 		for i := range 5 {
-			if m := must[*nats.Msg](t)(ordered.NextMsg(patience)); string(m.Data) != fmt.Sprint(i) {
+			if m := must[*nats.Msg](t)(ordered.NextMsg(timeout)); string(m.Data) != fmt.Sprint(i) {
 				t.Fatalf("ordered delivered %q as number %d", m.Data, i)
 			}
 		}
 		queue := must[*nats.Subscription](t)(js.QueueSubscribeSync("l.>", "workers"))
-		must[*nats.Msg](t)(queue.NextMsg(patience))
+		must[*nats.Msg](t)(queue.NextMsg(timeout))
 		if info := must[*nats.AccountInfo](t)(js.AccountInfo()); info.Streams != 1 || info.API.Level < 1 {
 			t.Errorf("account %+v", info)
 		}
@@ -194,8 +192,8 @@ func TestLegacyInterface(t *testing.T) {
 	})
 }
 
-// A purge up to a sequence that is still to come has the stream go on from
-// there, and a consumer goes past what was purged of its subjects. [J-14]
+// A purge up to a future sequence makes the stream continue from there, and a consumer skips the purged messages of
+// its subjects. [J-14]
 func TestPurgePositions(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)
@@ -232,8 +230,7 @@ func TestPurgePositions(t *testing.T) {
 	})
 }
 
-// Creating checks first which stream is meant, updating what it is to be. [J-10]
-// [J-12]
+// A create checks the stream's name first, and an update its configuration. [J-10] [J-12]
 func TestOrderOfStreamChecks(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)

@@ -16,24 +16,23 @@ import (
 )
 
 // loseMetaGroup stops the servers that run, and removes the meta group's files from all.
-func (s *sharedCluster) loseMetaGroup() {
+func (s *jsCluster) loseMetaGroup() {
 	s.t.Helper()
 	for i := range s.servers {
 		if s.clients[i] != nil {
 			s.stop(i)
 		}
-		s.removeList(i)
+		s.removeMeta(i)
 	}
 	clear(s.servers)
 }
 
-// awaitQuarantined waits until a server has set a stream aside with what fill has published, and has
-// logged where.
-func (s *sharedCluster) awaitQuarantined(server int, name string) {
+// awaitQuarantined waits until a server has quarantined a stream with what fill has published, and has logged where.
+func (s *jsCluster) awaitQuarantined(server int, name string) {
 	s.t.Helper()
 	var files []string
 	harness.Within(s.t, 30*time.Second, name+" is set aside, and the log says where", func() bool {
-		files = must[[]string](s.t)(filepath.Glob(filepath.Join(s.folder(server, name+".aside-*"), "*", "*.seg")))
+		files = must[[]string](s.t)(filepath.Glob(filepath.Join(s.streamDir(server, name+".aside-*"), "*", "*.seg")))
 		return len(files) > 0 && strings.Contains(s.servers[server].Log(), filepath.Base(filepath.Dir(filepath.Dir(files[0]))))
 	})
 	if n := bytes.Count(must[[]byte](s.t)(os.ReadFile(files[0])), []byte("text of "+name)); n != fillCount {
@@ -42,7 +41,7 @@ func (s *sharedCluster) awaitQuarantined(server int, name string) {
 }
 
 // awaitMessages waits until the stream of a name has so many messages.
-func (s *sharedCluster) awaitMessages(name string, want uint64) {
+func (s *jsCluster) awaitMessages(name string, want uint64) {
 	s.t.Helper()
 	_, js := s.client()
 	s.await(fmt.Sprint(want, " messages in ", name), func() error {
@@ -69,13 +68,13 @@ func TestSuccessorWinsAfterTheMetaGroupIsLost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startSharing(t, 3, 0)
+			s := startCluster(t, 3, 0)
 			older := s.fill(s.clients[0], "S", 1)
 			s.stop(older)
 			nc, _ := s.client()
 			s.expectCode(nc, "STREAM.DELETE.S", "", 0)
 			s.create(c.successor, 2)
-			newer := indexOf(s.holders(c.successor.Name, max(c.successor.Replicas, 1))[0])
+			newer := indexOf(s.awaitPeers(c.successor.Name, max(c.successor.Replicas, 1))[0])
 			s.loseMetaGroup()
 
 			first, last, served := newer, older, uint64(2)
@@ -91,7 +90,7 @@ func TestSuccessorWinsAfterTheMetaGroupIsLost(t *testing.T) {
 				s.awaitHealth(i, "", http.StatusOK, "ok")
 			}
 			s.awaitMessages(c.successor.Name, 2)
-			s.holders(c.successor.Name, max(c.successor.Replicas, 1), fmt.Sprint("N", older+1))
+			s.awaitPeers(c.successor.Name, max(c.successor.Replicas, 1), fmt.Sprint("N", older+1))
 			if ack := must[*jetstream.PubAck](t)(s.clients[older].Publish(t.Context(), "S", nil)); ack.Stream != c.successor.Name || ack.Sequence != 3 {
 				t.Errorf("the next message is stored as %+v", ack)
 			}
@@ -99,11 +98,11 @@ func TestSuccessorWinsAfterTheMetaGroupIsLost(t *testing.T) {
 	}
 }
 
-// Streams are scaled down while a server is away, and all servers lose the meta group. That server is back before
-// the streams are assigned again, and sets its replicas aside. [JC-98]
+// Streams are scaled down while a server is away, and all servers lose the meta group. That server is back before the
+// streams are assigned again, and quarantines its replicas. [JC-98]
 func TestStaleReplicasAfterTheMetaGroupIsLost(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "ONE", 3)
 	s.fill(s.clients[0], "TWO", 3)
 	harness.Until(t, "N3 has applied all messages", func() bool { // a current replica may have the last one only in its log
@@ -114,10 +113,10 @@ func TestStaleReplicasAfterTheMetaGroupIsLost(t *testing.T) {
 	s.stop(2)
 	for name, replicas := range map[string]int{"ONE": 1, "TWO": 2} {
 		s.expectCode(s.conns[0], "STREAM.UPDATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":%d}`, name, replicas), 0)
-		s.holders(name, replicas, "N3")
+		s.awaitPeers(name, replicas, "N3")
 		must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), name, nil))
 	}
-	holder := indexOf(s.holders("ONE", 1)[0])
+	holder := indexOf(s.awaitPeers("ONE", 1)[0])
 	s.loseMetaGroup()
 	s.start(2)
 	s.start(1 - holder)

@@ -117,7 +117,7 @@ func TestStreamsFromEverywhere(t *testing.T) {
 		t.Run(place.name, func(t *testing.T) {
 			t.Parallel()
 			old, js := client(t, place.server, place.domain)
-			ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 			defer cancel()
 			eventually(t, "the API is reached", func() (*jetstream.AccountInfo, error) {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -164,10 +164,11 @@ func usesStream(ctx context.Context, t *testing.T, js jetstream.JetStream, name 
 	if info := must[*jetstream.ConsumerInfo](t)(c.Info(ctx)); info.AckFloor.Consumer != n || info.NumAckPending != 0 {
 		t.Errorf("after all acknowledgements: %+v", info)
 	}
-	// The answer that a consumer is made and the interest in its pulls may reach a far cluster by different ways.
+	// The response to a consumer's creation and the interest in its pulls may reach a remote cluster by different
+	// paths.
 	all := eventually(t, "an ordered consumer is known", func() (list []jetstream.Msg, err error) {
 		ordered := must[jetstream.Consumer](t)(s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{}))
-		batch := must[jetstream.MessageBatch](t)(ordered.Fetch(n, jetstream.FetchMaxWait(patience)))
+		batch := must[jetstream.MessageBatch](t)(ordered.Fetch(n, jetstream.FetchMaxWait(timeout)))
 		for m := range batch.Messages() {
 			list = append(list, m)
 		}
@@ -251,7 +252,7 @@ func usesBucket(ctx context.Context, t *testing.T, js jetstream.JetStream, name 
 func TestPushFollowsSubscriber(t *testing.T) {
 	t.Parallel()
 	w := newTopology(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
 	_, js := client(t, w.streams, "")
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
@@ -274,12 +275,12 @@ func TestPushFollowsSubscriber(t *testing.T) {
 	}
 }
 
-// Somebody who watches everything is not the receiver of a push consumer, wherever they
-// are: what is delivered while its receiver is away waits for it. [jetstream-consumers.md 8]
+// A wildcard subscriber, on whatever server, does not count as the receiver of a push consumer: messages wait while
+// the receiver is away. [jetstream-consumers.md 8]
 func TestPushWaitsForItsReceiver(t *testing.T) {
 	t.Parallel()
 	w := newTopology(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
 	nc, js := client(t, w.streams, "")
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))

@@ -26,18 +26,18 @@ func TestCreateIsInterruptedByAKill(t *testing.T) {
 	}
 	alone.Stop(t)
 
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
 	s.stop(2)
 	s.create(jetstream.StreamConfig{Name: "NAME", Replicas: 2}, 3)
 	s.create(jetstream.StreamConfig{Name: "OTHER"}, 3)
 	s.stop(0)
 	s.stop(1)
-	check(t, os.CopyFS(filepath.Dir(s.folder(2, "NAME")), os.DirFS(filepath.Join(left, "jetstream", "A"))))
+	check(t, os.CopyFS(filepath.Dir(s.streamDir(2, "NAME")), os.DirFS(filepath.Join(left, "jetstream", "A"))))
 	s.start(2)
 	s.awaitHealth(2, "?details=true", http.StatusServiceUnavailable, "is not served until there is a meta leader")
 	for _, subject := range []string{"NAME", "OTHER", "FREE"} {
-		if _, err := s.conns[2].Request(subject, nil, patience); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := s.conns[2].Request(subject, nil, timeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("a publish to %s gets %v", subject, err)
 		}
 	}
@@ -45,27 +45,27 @@ func TestCreateIsInterruptedByAKill(t *testing.T) {
 	s.start(0)
 	s.start(1)
 	s.awaitHealth(2, "", http.StatusOK, "ok")
-	s.holders("NAME", 2)
+	s.awaitPeers("NAME", 2)
 	s.expectMessages("NAME", 3)
 	s.expectMessages("OTHER", 3)
 	s.expectMessages("FREE", 0)
 	s.awaitNoFiles("SUBJECT")
-	if found := must[[]string](t)(filepath.Glob(s.folder(2, "NAME") + ".*")); len(found) > 0 {
+	if found := must[[]string](t)(filepath.Glob(s.streamDir(2, "NAME") + ".*")); len(found) > 0 {
 		t.Errorf("left are %v", found)
 	}
 }
 
-// The server of one of two replicas is lost and removed. The other has every committed message, so it goes on
-// by itself, and gives a spare server a replica. [JC-37]
+// The server of one of two replicas is lost and removed. The other has every committed message, so it continues by
+// itself, and gives a spare server a replica. [JC-37]
 func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []string{"leader", "follower"} {
 		t.Run(lost, func(t *testing.T) {
 			t.Parallel()
-			s := startSharing(t, 3, 0)
-			s.awaitKeepers(3)
+			s := startCluster(t, 3, 0)
+			s.awaitMetaSize(3)
 			s.create(jetstream.StreamConfig{Name: "S", Replicas: 2}, 5)
-			gone, pair := s.leaderOf("S", 2), s.holders("S", 2)
+			gone, pair := s.leaderOf("S", 2), s.awaitPeers("S", 2)
 			if lost == "follower" {
 				gone = indexOf(pair[0]) + indexOf(pair[1]) - gone
 			}
@@ -76,7 +76,7 @@ func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 				}
 				return nil
 			})
-			s.holders("S", 2, fmt.Sprint("N", gone+1))
+			s.awaitPeers("S", 2, fmt.Sprint("N", gone+1))
 			s.expectMessages("S", 5)
 		})
 	}
@@ -86,8 +86,8 @@ func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 // carry that out later, on a new stream of the same name. [JC-23]
 func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	s.awaitKeepers(3)
+	s := startCluster(t, 3, 0)
+	s.awaitMetaSize(3)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
 	for round := range 3 {
 		s.stop(0) // the first of the servers answers for a stream without a leader

@@ -31,7 +31,7 @@ func (op *operator) ServeHTTP(res http.ResponseWriter, req *http.Request) {
 	id := strings.TrimPrefix(req.URL.Path, "/")
 	if token, ok := op.tokens.Load(id); ok {
 		fmt.Fprint(res, token)
-	} else if id != "" { // a server asks for no account to see whether anybody is there
+	} else if id != "" { // a server probes the resolver with an empty account
 		http.NotFound(res, req)
 	}
 }
@@ -121,8 +121,8 @@ func (w *world) pushTo(srv *server, acc *account) error {
 	return err
 }
 
-// spread tells all servers of a new or changed account.
-func (w *world) spread(acc *account) {
+// distribute tells all servers of a new or changed account.
+func (w *world) distribute(acc *account) {
 	w.pushAccount(acc)
 	w.reloadAccounts()
 }
@@ -163,7 +163,7 @@ func (w *world) drawAddAccount() step {
 		if w.reloadsAccounts() {
 			w.createEarly(s)
 		}
-		w.spread(acc)
+		w.distribute(acc)
 		w.create(s)
 	}}
 }
@@ -198,7 +198,7 @@ func (w *world) drawChangeAccount() step {
 // changeAccount gives the servers an account's present limits, and waits until those that are up have them.
 func (w *world) changeAccount(acc *account) {
 	w.sign(acc)
-	w.spread(acc)
+	w.distribute(acc)
 	w.await(time.Now().Add(settleTime), "the servers that are up apply the limits", func() error {
 		for _, srv := range filter(w.hub.servers, func(srv *server) bool { return srv.url != "" }) {
 			if _, err := w.readAccount(srv, acc); err != nil {
@@ -213,7 +213,7 @@ func (w *world) changeAccount(acc *account) {
 // to fit, and a large one must not. Account info does not show this: it asks the servers, while limits are enforced
 // with what they have reported.
 func (w *world) drawProbeLimit() step {
-	const roomBytes = 1500
+	const spareBytes = 1500
 	s := w.pickStream(func(s *stream) bool { return isPlain(s) && s.account.maxStreams > 0 && s.account.tiers == nil })
 	if s == nil {
 		return step{}
@@ -223,8 +223,8 @@ func (w *world) drawProbeLimit() step {
 		w.settle()
 		var usage map[int]jetstream.Tier
 		w.call(acc, nil, "account info", func(a attempt) (err error) { usage, err = w.readAccount(a.server, acc); return err })
-		if acc.maxBytes = int64(usage[0].Store) + roomBytes; s.memory {
-			acc.maxBytes = int64(usage[0].Memory) + roomBytes
+		if acc.maxBytes = int64(usage[0].Store) + spareBytes; s.memory {
+			acc.maxBytes = int64(usage[0].Memory) + spareBytes
 		}
 		w.changeAccount(acc)
 		publish := func(size int) (err error) {
@@ -238,7 +238,7 @@ func (w *world) drawProbeLimit() step {
 		}
 		w.await(time.Now().Add(settleTime), "a message within the limit is stored", func() error { return publish(0) })
 		w.await(time.Now().Add(settleTime), "a message beyond the limit is refused", func() error {
-			if publish(roomBytes) == nil {
+			if publish(spareBytes) == nil {
 				return errors.New("it is stored")
 			}
 			return nil

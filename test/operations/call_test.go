@@ -116,7 +116,7 @@ func code(err error) int {
 	return 0
 }
 
-// attempt is one try of a call.
+// attempt is one try of a request.
 type attempt struct {
 	*client
 	ctx      context.Context
@@ -161,7 +161,7 @@ func (w *world) call(acc *account, s *stream, what string, try func(attempt) err
 		case w.trouble != nil && w.trouble.excuses(r, s):
 			w.endTrouble()
 			begin = time.Now()
-		case r.needsCause && time.Since(w.disturbed) > callTime && (s == nil || s.holders != nil):
+		case r.needsCause && time.Since(w.disturbed) > callTime && (s == nil || s.peers != nil):
 			w.fail("%s is refused although nothing has happened: %v", what, err)
 		case late:
 			w.fail("%s fails for %v while a majority is up: %v", what, callTime, err)

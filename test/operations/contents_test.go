@@ -73,7 +73,7 @@ func (w *world) readMessages(s *stream) map[uint64]string {
 	return has
 }
 
-// judgeMessages expects all that was acknowledged, each once. Publishes without a response may be there too.
+// judgeMessages expects each acknowledged message once. Publishes without a response may be stored too.
 func (w *world) judgeMessages(s *stream, l *ledger, has map[uint64]string) {
 	if l.reused != "" {
 		w.fail("%v: %s", s, l.reused)
@@ -92,7 +92,7 @@ func (w *world) judgeMessages(s *stream, l *ledger, has map[uint64]string) {
 	}
 }
 
-// judgeConsumers expects that each consumer still has to deliver exactly what it has not had acknowledged.
+// judgeConsumers expects that each consumer has exactly its unacknowledged messages left to deliver.
 func (w *world) judgeConsumers(s *stream, has map[uint64]string) {
 	var list struct{ Consumers []jetstream.ConsumerInfo }
 	w.callAPI(s, "CONSUMER.LIST."+s.name, nil, &list)

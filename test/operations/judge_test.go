@@ -141,8 +141,8 @@ func (w *world) checkReplicas(s *stream, info *streamInfo) error {
 		}
 		names = append(names, r.Name)
 	}
-	s.holders = filter(s.account.domain.candidates(s.placement), func(srv *server) bool { return slices.Contains(names, srv.name) })
-	if len(names) != s.replicas || len(s.holders) != s.replicas || info.Config.Replicas != s.replicas {
+	s.peers = filter(s.account.domain.candidates(s.placement), func(srv *server) bool { return slices.Contains(names, srv.name) })
+	if len(names) != s.replicas || len(s.peers) != s.replicas || info.Config.Replicas != s.replicas {
 		return fmt.Errorf("it is on %q with num_replicas %d", names, info.Config.Replicas)
 	}
 	return nil
@@ -196,8 +196,8 @@ func (w *world) checkDirect(srv *server, s *stream) error {
 	return nil
 }
 
-// checkFiles expects a directory only for the replicas that a server has. One that was set aside may stay as long
-// as its stream exists.
+// checkFiles expects a directory only for the replicas that a server has. One that was quarantined may stay as long as
+// its stream exists.
 func (w *world) checkFiles(srv *server) error {
 	root := filepath.Join(srv.storeDir(), "jetstream")
 	for _, path := range must[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {

@@ -1,4 +1,4 @@
-// Package operations_test plays an operator. A seed draws a set-up of real server processes, operations on
+// Package operations_test plays an operator. A seed draws a set-up of nats-server processes, operations on
 // its streams, accounts and servers, and trouble to go with them. After each round the servers have to agree
 // with a model of what was acknowledged. docs/design/replication.md describes how to run it.
 //

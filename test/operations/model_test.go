@@ -67,7 +67,7 @@ type stream struct {
 
 	// Seen while running.
 	config  jetstream.StreamConfig // the last one that the servers accepted
-	holders []*server              // at the last judgment; nil if they may have changed since
+	peers   []*server              // at the last judgment; nil if they may have changed since
 	fewest  int                    // replicas that it had at any time since the last judgment
 	exposed bool                   // the present trouble may cost it its majority
 	wiped   bool                   // it may have been only in the memory of a server that ended
@@ -82,7 +82,7 @@ type stream struct {
 type ledger struct {
 	stored   map[uint64]string          // payloads by sequence
 	removed  map[uint64]bool            // erased, or consumed from a work queue or interest stream
-	floor    uint64                     // all below it was purged
+	floor    uint64                     // all sequences below it were purged
 	consumed map[string]map[uint64]bool // by consumer, the confirmed acknowledgements
 	values   map[string]value           // of a bucket or object store, by key
 	reused   string                     // says which sequence was acknowledged for two messages
@@ -122,7 +122,7 @@ func (s *stream) String() string {
 }
 
 func (s *stream) mayBeOn(srv *server) bool {
-	return s.account.domain == srv.domain && (s.holders == nil || slices.Contains(s.holders, srv))
+	return s.account.domain == srv.domain && (s.peers == nil || slices.Contains(s.peers, srv))
 }
 
 // configure writes the model's settings into a configuration.

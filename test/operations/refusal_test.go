@@ -23,7 +23,7 @@ type refusal struct {
 	changing   bool // an earlier change is not done, which may wait for the server that is away
 }
 
-// errChanging is what the operator makes of cluster.desired in stream info.
+// errChanging stands for cluster.desired in stream info.
 var errChanging = errors.New("the stream's replicas are still changing")
 
 // These are valid only for the first stream of an account, and for a repeated restore.

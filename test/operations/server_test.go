@@ -22,10 +22,11 @@ type server struct {
 	cluster string
 	tags    []string
 
-	dir                              string
-	tls                              string // a block of the configuration, or empty
-	routePort, gatewayPort, leafPort int
-	reloads                          int
+	dir                   string
+	tls                   string // a block of the configuration, or empty
+	routeAddr             string
+	gatewayPort, leafPort int
+	reloads               int
 
 	process harness.Server // nil while it is down
 	frozen  bool
@@ -59,7 +60,7 @@ func (w *world) disconnect(srv *server) {
 	srv.url, srv.clients, w.disturbed = "", nil, time.Now()
 }
 
-// stopServer kills a server, or stops it in order.
+// stopServer kills a server, or stops it gracefully.
 func (w *world) stopServer(srv *server, kill bool) {
 	w.checkProcesses()
 	for _, s := range w.streams {

@@ -86,7 +86,7 @@ func (w *world) addCluster(d *domain, name string, size int) {
 	}
 }
 
-// start brings the set-up to life.
+// start starts the servers of the set-up.
 func (w *world) start() {
 	harness.Binary(w.t)
 	w.begin = time.Now()
@@ -100,7 +100,7 @@ func (w *world) start() {
 	}
 	for _, srv := range w.servers {
 		srv.dir = filepath.Join(w.dir, srv.slot)
-		srv.routePort, srv.gatewayPort, srv.leafPort = harness.FreePort(w.t), harness.FreePort(w.t), harness.FreePort(w.t)
+		srv.routeAddr, srv.gatewayPort, srv.leafPort = harness.FreeAddr(w.t), harness.FreePort(w.t), harness.FreePort(w.t)
 		if w.setup.tls {
 			cert, key := w.authority.Issue(w.t, srv.slot, "")
 			srv.tls = fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q, timeout: 10 }", cert, key, w.authority.File)
@@ -134,8 +134,11 @@ func (w *world) config(srv *server) string {
 	if w.setup.syncInterval {
 		b.WriteString(" sync_interval: \"2m\"\n")
 	}
-	routes := urls(srv.domain, srv.cluster, "", func(o *server) int { return o.routePort })
-	fmt.Fprintf(&b, "}\ncluster {\n name: %s\n listen: \"127.0.0.1:%d\"\n routes: %s\n %s\n}\n", srv.cluster, srv.routePort, routes, srv.tls)
+	cluster := harness.Cluster{Name: srv.cluster, Listen: srv.routeAddr, Options: srv.tls}
+	for _, o := range filter(srv.domain.servers, func(o *server) bool { return o.cluster == srv.cluster }) {
+		cluster.Routes = append(cluster.Routes, o.routeAddr)
+	}
+	b.WriteString("}" + cluster.String())
 	if len(srv.domain.clusters) > 1 {
 		fmt.Fprintf(&b, "gateway {\n name: %s\n listen: \"127.0.0.1:%d\"\n %s\n gateways: [\n", srv.cluster, srv.gatewayPort, srv.tls)
 		for _, name := range srv.domain.clusters {

@@ -91,7 +91,7 @@ func (w *world) requestStream(ctx context.Context, c *client, s *stream) (err er
 // notePlacement records that the servers are about to choose replicas for a stream. With fewer than three they
 // may choose a server that is away and not missed yet.
 func (w *world) notePlacement(s *stream) {
-	s.holders, s.fewest = nil, min(s.fewest, s.replicas)
+	s.peers, s.fewest = nil, min(s.fewest, s.replicas)
 	if tr := w.trouble; tr != nil && s.replicas <= 2 && s.mayBeOn(tr.server) {
 		s.exposed = true
 	}
@@ -122,14 +122,14 @@ func (w *world) create(s *stream) {
 	w.setLoad(s, true)
 }
 
-// prepare makes a stream fit for an operation. One that may have ended with its server's memory is created
-// anew, and one that has lost half of its replicas gets them back.
+// prepare makes a stream ready for an operation. One that may have been lost with its server's memory is recreated,
+// and one that has lost half of its replicas gets them back.
 func (w *world) prepare(s *stream) {
 	if w.trouble != nil && s.exposed && (w.trouble.lost || s.wiped) {
 		w.endTrouble()
 	}
 	if s.wiped {
-		w.note("  %s was only in memory, and is created anew", s.name)
+		w.note("  %s was only in memory, and is recreated", s.name)
 		w.delete(s)
 		w.create(s)
 	}

@@ -97,7 +97,7 @@ func (w *world) takeAway(srv *server, kill bool, name string) {
 	}})
 }
 
-// awaitOffline waits until the meta leader misses a server.
+// awaitOffline waits until the meta leader reports a server as offline.
 func (w *world) awaitOffline(gone *server) {
 	w.await(time.Now().Add(settleTime), gone.name+" is shown as offline", func() error {
 		for _, srv := range filter(gone.domain.servers, func(srv *server) bool { return srv != gone }) {
@@ -131,14 +131,14 @@ func (w *world) removeRunning(srv *server, restart bool) {
 		w.callSystem(srv.domain, "SERVER.ADMIT", fields{"peer": srv.name}, 10044)
 		w.admitClients(srv)
 	}})
-	w.forgetHolders(srv)
+	w.forgetPeers(srv)
 }
 
-// forgetHolders notes that the replicas of a server may go elsewhere.
-func (w *world) forgetHolders(srv *server) {
+// forgetPeers notes that the replicas of a server may move elsewhere.
+func (w *world) forgetPeers(srv *server) {
 	for _, s := range w.streams {
 		if s.mayBeOn(srv) {
-			s.holders = nil
+			s.peers = nil
 		}
 	}
 }
@@ -173,7 +173,7 @@ func (w *world) lose(srv *server, remove bool, name string) {
 			w.setReplicas(s, 2)
 		}
 	}})
-	w.forgetHolders(srv)
+	w.forgetPeers(srv)
 }
 
 func (w *world) setReplicas(s *stream, n int) {

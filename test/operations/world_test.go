@@ -29,7 +29,7 @@ type world struct {
 	authority *harness.Authority // nil without TLS
 	operator  *operator          // nil with configured accounts
 	trouble   *trouble           // nil while all servers are up
-	disturbed time.Time          // when a server last went or came
+	disturbed time.Time          // when a server last stopped or started
 
 	stopLoad   func()
 	begin      time.Time

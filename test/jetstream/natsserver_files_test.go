@@ -15,9 +15,9 @@ import (
 	"github.com/midge-nats/midge/test/samples"
 )
 
-// referenceFiles are what a nats-server leaves in its store_dir: the account's
-// streams, templates, restores under way, and a cluster's logs.
-var referenceFiles = []string{
+// natsServerFiles are what a nats-server leaves in its store_dir: the account's streams, templates, restores in
+// progress, and a cluster's logs.
+var natsServerFiles = []string{
 	"$G/streams/ORDERS/meta.inf", "$G/streams/ORDERS/meta.sum",
 	"$G/streams/ORDERS/msgs/1.blk", "$G/streams/ORDERS/msgs/index.db", "$G/streams/ORDERS/msgs/2.idx",
 	"$G/streams/ORDERS/obs/worker/meta.inf", "$G/streams/ORDERS/obs/worker/o.dat",
@@ -27,11 +27,11 @@ var referenceFiles = []string{
 	"$SYS/_js_/_meta_/msgs/1.blk", "$SYS/_js_/_meta_/peers.idx", "$SYS/_js_/S-R3F-abc/tav.idx",
 }
 
-// A server that is started where a nats-server kept its streams changes none of
-// its files and folders, whatever it stores and deletes itself.
-func TestReferenceFolderStays(t *testing.T) {
+// A server that is started where a nats-server kept its streams changes none of its files and directories, whatever it
+// stores and deletes itself.
+func TestNATSServerDirectoryStays(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range referenceFiles {
+	for _, name := range natsServerFiles {
 		name = filepath.Join(dir, "jetstream", name)
 		check(t, os.MkdirAll(filepath.Dir(name), 0o700))
 		check(t, os.WriteFile(name, []byte("of "+name), 0o600))
@@ -42,8 +42,8 @@ func TestReferenceFolderStays(t *testing.T) {
 	leavesAlone(t, dir)
 }
 
-// The same with what real servers of several releases have written.
-func TestReferenceSamplesStay(t *testing.T) {
+// The same with what nats-servers of several releases have written.
+func TestNATSServerSamplesStay(t *testing.T) {
 	samples.Each(t, func(t *testing.T, s samples.Sample) {
 		if s.Kind == samples.Store {
 			leavesAlone(t, s.Dir)
@@ -55,8 +55,8 @@ func TestReferenceSamplesStay(t *testing.T) {
 	}, samples.Store, samples.Cluster)
 }
 
-// leavesAlone runs a server on a folder twice, with streams of its own, and
-// compares every file that was there before.
+// leavesAlone runs a server on a directory twice, with streams of its own, and compares every file that was there
+// before.
 func leavesAlone(t *testing.T, dir string) {
 	t.Helper()
 	before := checksums(t, dir)
@@ -92,11 +92,11 @@ func leavesAlone(t *testing.T, dir string) {
 		}
 	}
 	if !strings.Contains(logged, "left alone") {
-		t.Errorf("the log does not name the folder:\n%s", logged)
+		t.Errorf("the log does not name the directory:\n%s", logged)
 	}
 }
 
-// checksums lists the folders and files in dir, files with their checksum.
+// checksums lists the directories and files in dir, files with their checksum.
 func checksums(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	sums := make(map[string]string)
@@ -112,8 +112,8 @@ func checksums(t *testing.T, dir string) map[string]string {
 	return sums
 }
 
-// Whoever names no folder for streams is told that they may not be there for long.
-func TestTemporaryFolderIsSaid(t *testing.T) {
+// A server without store_dir warns that its directory is temporary.
+func TestTemporaryDirectoryIsLogged(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	const warning = "Temporary storage directory used, data could be lost on system reboot"
 	for config, want := range map[string]bool{"jetstream: enabled": true, withStreams(t): false} {

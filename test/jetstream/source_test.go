@@ -31,7 +31,7 @@ func domains(t *testing.T) (hub, leaf *server.Server) {
 func TestDomains(t *testing.T) {
 	t.Parallel()
 	hub, leaf := domains(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
 	for _, c := range []struct {
 		from         *server.Server
@@ -53,20 +53,18 @@ func TestDomains(t *testing.T) {
 	}
 }
 
-// A stream is mirrored, and its messages taken, from one domain into another.
-// [J-92] [J-93]
-func TestCopiesBetweenDomains(t *testing.T) {
+// A stream is mirrored and sourced from one domain into another. [J-92] [J-93]
+func TestSourcingBetweenDomains(t *testing.T) {
 	t.Parallel()
 	hub, leaf := domains(t)
-	copies(t, hub, leaf, "hub")
-	copies(t, leaf, hub, "leaf")
+	mirrorAndSource(t, hub, leaf, "hub")
+	mirrorAndSource(t, leaf, hub, "leaf")
 }
 
-// copies makes a stream in the domain of one server, and a mirror and a stream
-// with that source on the other.
-func copies(t *testing.T, from, to *server.Server, domain string) {
+// mirrorAndSource creates a stream in the domain of one server, and a mirror and a sourcing stream of it on the other.
+func mirrorAndSource(t *testing.T, from, to *server.Server, domain string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
 	_, origin := client(t, from, "")
 	_, far := client(t, to, "")
@@ -85,12 +83,12 @@ func copies(t *testing.T, from, to *server.Server, domain string) {
 		Name: "S" + domain, Sources: []*jetstream.StreamSource{{Name: "O" + domain, External: external}},
 	}))
 	publishes(500, 600)
-	copied(ctx, t, mirror, domain, 600)
-	copied(ctx, t, sourced, domain, 600)
+	awaitSourced(ctx, t, mirror, domain, 600)
+	awaitSourced(ctx, t, sourced, domain, 600)
 }
 
-// copied waits until a stream has n messages, and looks at them.
-func copied(ctx context.Context, t *testing.T, s jetstream.Stream, subject string, n int) {
+// awaitSourced waits until a stream has n messages, and checks them.
+func awaitSourced(ctx context.Context, t *testing.T, s jetstream.Stream, subject string, n int) {
 	t.Helper()
 	harness.Until(t, fmt.Sprintf("all is in %s", s.CachedInfo().Config.Name), func() bool {
 		return must[*jetstream.StreamInfo](t)(s.Info(ctx)).State.Msgs == uint64(n)
@@ -103,7 +101,7 @@ func copied(ctx context.Context, t *testing.T, s jetstream.Stream, subject strin
 	}
 }
 
-// sharing is an account that lets another copy its streams, and that other.
+// sharing configures an account that exports its streams for sourcing, and one that imports them.
 const sharing = `
 accounts {
 	ORIGIN { jetstream: enabled, users: [ { user: origin, password: pwd } ], exports: [
@@ -118,12 +116,12 @@ accounts {
 system_account: SYS
 `
 
-// An account copies the streams of another that exports its API and the subjects
-// of delivery, and stores what it imports from there. [J-92] [J-93] [A-9]
-func TestCopiesBetweenAccounts(t *testing.T) {
+// An account mirrors and sources the streams of another that exports its API and the deliver subjects, and stores what
+// it imports from there. [J-92] [J-93] [A-9]
+func TestSourcingBetweenAccounts(t *testing.T) {
 	t.Parallel()
 	s := node(t, "S", fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), sharing))
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
 	as := func(user string) jetstream.JetStream {
 		return must[jetstream.JetStream](t)(jetstream.New(harness.ConnectTo(t, s.ClientURL(), nats.UserInfo(user, "pwd"))))
@@ -143,9 +141,9 @@ func TestCopiesBetweenAccounts(t *testing.T) {
 	sourced := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{
 		Name: "S", Sources: []*jetstream.StreamSource{{Name: "O", External: external}},
 	}))
-	copied(ctx, t, imported, "imported", n)
-	copied(ctx, t, mirror, "news", n)
-	copied(ctx, t, sourced, "news", n)
+	awaitSourced(ctx, t, imported, "imported", n)
+	awaitSourced(ctx, t, mirror, "news", n)
+	awaitSourced(ctx, t, sourced, "news", n)
 }
 
 // A mirror that begins late has the sequences of its origin from the first
@@ -173,9 +171,8 @@ func TestMirrorBeginsLate(t *testing.T) {
 	})
 }
 
-// Whoever imports the API and the subjects of a stream uses it as its own
-// account does: messages come with the subjects they are stored under, and are
-// stored as they were sent. [A-9] [J-36]
+// An account that imports the API and the subjects of a stream uses it as its owner does: messages are delivered with
+// their stored subjects, and stored as they were sent. [A-9] [J-36]
 func TestStreamOfAnotherAccount(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`
@@ -212,8 +209,7 @@ func TestStreamOfAnotherAccount(t *testing.T) {
 	})
 }
 
-// An account that does not store, and imports the API as it is from one that does,
-// is told what that one has. [J-2] [A-9]
+// An account without JetStream that imports another's API unchanged gets that account's information. [J-2] [A-9]
 func TestAPIOfAnotherAccount(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`
@@ -241,8 +237,8 @@ func TestAPIOfAnotherAccount(t *testing.T) {
 	})
 }
 
-// A stream's own transform is for all that comes in, copies too. [J-90]
-func TestCopiesAreTransformed(t *testing.T) {
+// A stream's subject transform also applies to sourced messages. [J-90]
+func TestSourcedMessagesAreTransformed(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)
 		k.say(t, "$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o.*"]}`)
@@ -260,9 +256,8 @@ func TestCopiesAreTransformed(t *testing.T) {
 	})
 }
 
-// Another stream takes the place of the one that was copied: its messages are
-// copied as well, though their sequences have been seen. A mirror, which has the
-// sequences of its origin, says that it cannot. [J-93]
+// The origin is replaced by another stream of its name. A source takes the new messages although it has seen their
+// sequences. A mirror, which keeps the sequences of its origin, reports an error. [J-93]
 func TestOriginIsReplaced(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -277,8 +272,8 @@ func TestOriginIsReplaced(t *testing.T) {
 		from := &jetstream.StreamSource{Name: "O"}
 		sourced := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Sources: []*jetstream.StreamSource{from}}))
 		mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "M", Mirror: from}))
-		copied(ctx, t, sourced, "o", 5)
-		copied(ctx, t, mirror, "o", 5)
+		awaitSourced(ctx, t, sourced, "o", 5)
+		awaitSourced(ctx, t, mirror, "o", 5)
 		check(t, js.DeleteStream(ctx, "O"))
 		fill(3)
 		harness.Until(t, "the new messages are copied", func() bool { return must[*jetstream.StreamInfo](t)(sourced.Info(ctx)).State.Msgs == 8 })

@@ -19,8 +19,8 @@ import (
 // fillCount is how many messages fill publishes.
 const fillCount = 5
 
-// fill makes a stream with messages, and returns the server that leads it when all copies have them.
-func (s *sharedCluster) fill(js jetstream.JetStream, name string, copies int) (leader int) {
+// fill makes a stream with messages, and returns the server that leads it when all replicas have them.
+func (s *jsCluster) fill(js jetstream.JetStream, name string, copies int) (leader int) {
 	s.t.Helper()
 	_, err := js.CreateStream(s.t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: copies})
 	check(s.t, err)
@@ -32,7 +32,7 @@ func (s *sharedCluster) fill(js jetstream.JetStream, name string, copies int) (l
 }
 
 // describe asks for a stream, and does not wait long for a server that has just ended.
-func (s *sharedCluster) describe(js jetstream.JetStream, name string) (*jetstream.StreamInfo, error) {
+func (s *jsCluster) describe(js jetstream.JetStream, name string) (*jetstream.StreamInfo, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
 	defer cancel()
 	st, err := js.Stream(ctx, name)
@@ -42,8 +42,8 @@ func (s *sharedCluster) describe(js jetstream.JetStream, name string) (*jetstrea
 	return st.CachedInfo(), nil
 }
 
-// awaitWhole waits until a stream is served. It has to have what fill has published as soon as it is.
-func (s *sharedCluster) awaitWhole(js jetstream.JetStream, name string) {
+// awaitFilled waits until a stream is served. From that moment it must have all that fill has published.
+func (s *jsCluster) awaitFilled(js jetstream.JetStream, name string) {
 	s.t.Helper()
 	s.await(name+" is served again", func() error {
 		info, err := s.describe(js, name)
@@ -58,31 +58,31 @@ func (s *sharedCluster) awaitWhole(js jetstream.JetStream, name string) {
 }
 
 // countOnDisk returns how many of the messages that fill has published are in the files of a server.
-func (s *sharedCluster) countOnDisk(server int, name string) (n int) {
+func (s *jsCluster) countOnDisk(server int, name string) (n int) {
 	s.t.Helper()
-	for _, file := range must[[]string](s.t)(filepath.Glob(filepath.Join(s.folder(server, name), "*", "*.seg"))) {
+	for _, file := range must[[]string](s.t)(filepath.Glob(filepath.Join(s.streamDir(server, name), "*", "*.seg"))) {
 		n += bytes.Count(must[[]byte](s.t)(os.ReadFile(file)), []byte("text of "+name))
 	}
 	return n
 }
 
-// listFolder returns where a server keeps the list of streams, and the journal of its groups.
-func (s *sharedCluster) listFolder(server int) string {
+// metaDir returns the directory in which a server keeps the meta group's state and the journal.
+func (s *jsCluster) metaDir(server int) string {
 	return filepath.Join(s.dirs[server], "cluster")
 }
 
-// removeList removes the list of streams from the disk of a server that is down.
-func (s *sharedCluster) removeList(server int) {
+// removeMeta removes the meta group's files from a server that is down.
+func (s *jsCluster) removeMeta(server int) {
 	s.t.Helper()
-	_, err := os.Stat(s.listFolder(server))
-	check(s.t, errors.Join(err, os.RemoveAll(s.listFolder(server))))
+	_, err := os.Stat(s.metaDir(server))
+	check(s.t, errors.Join(err, os.RemoveAll(s.metaDir(server))))
 }
 
-// damageList changes a bit in each entry that the list of a server that is down has for a stream.
-func (s *sharedCluster) damageList(server int) {
+// damageMeta flips a bit in each of a stream's assignments in the meta group's files of a server that is down.
+func (s *jsCluster) damageMeta(server int) {
 	s.t.Helper()
 	damaged := 0
-	for _, file := range must[[]string](s.t)(filepath.Glob(filepath.Join(s.listFolder(server), "list-*", "*.seg"))) {
+	for _, file := range must[[]string](s.t)(filepath.Glob(filepath.Join(s.metaDir(server), "list-*", "*.seg"))) {
 		data := must[[]byte](s.t)(os.ReadFile(file))
 		damaged += bytes.Count(data, []byte(`"members"`))
 		check(s.t, os.WriteFile(file, bytes.ReplaceAll(data, []byte(`"members"`), []byte(`"lembers"`)), 0o600))
@@ -92,21 +92,21 @@ func (s *sharedCluster) damageList(server int) {
 	}
 }
 
-// The list of streams is damaged on one server of three, and later removed there: it gets the others', and has all
-// its streams. Then the list is damaged or removed on all. A stream with one copy is listed anew; one with three is
+// The meta group's files are damaged on one server of three, and later removed there: it recovers from the others, and
+// has all its streams. Then they are damaged or removed on all. An R1 stream is assigned again; an R3 stream is
 // offline, says why, and keeps its files until all servers are up. Then it is back. [JC-98]
-func TestLostListDeletesNothing(t *testing.T) {
+func TestLostMetaGroupDeletesNothing(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "THREE", 3)
 	at := s.fill(s.clients[0], "ONE", 1)
-	mishaps := []func(server int){s.damageList, s.removeList}
+	mishaps := []func(server int){s.damageMeta, s.removeMeta}
 	for _, lose := range mishaps {
 		s.stop(at)
 		lose(at)
 		s.start(at)
-		s.awaitWhole(s.clients[at], "ONE")
-		s.awaitWhole(s.clients[at], "THREE")
+		s.awaitFilled(s.clients[at], "ONE")
+		s.awaitFilled(s.clients[at], "THREE")
 		s.leaderOf("THREE", 3)
 	}
 
@@ -119,11 +119,11 @@ func TestLostListDeletesNothing(t *testing.T) {
 	for _, i := range first {
 		s.start(i)
 	}
-	s.awaitWhole(s.clients[at], "ONE")
+	s.awaitFilled(s.clients[at], "ONE")
 	for _, i := range first {
 		srv := s.servers[i]
 		harness.Until(t, "the stream that is not listed is named, or gone", func() bool {
-			_, err := os.Stat(s.folder(i, "THREE"))
+			_, err := os.Stat(s.streamDir(i, "THREE"))
 			return err != nil || strings.Contains(srv.Log(), "'A > THREE' is offline: it is not in the list of streams")
 		})
 		if n := s.countOnDisk(i, "THREE"); n != fillCount {
@@ -134,22 +134,23 @@ func TestLostListDeletesNothing(t *testing.T) {
 		t.Errorf("clients are told %v", err)
 	}
 	s.start(last)
-	s.awaitWhole(s.clients[at], "THREE")
-	s.holders("THREE", 3)
+	s.awaitFilled(s.clients[at], "THREE")
+	s.awaitPeers("THREE", 3)
 }
 
-// While the server of a stream is away the other two lose the list. They begin a new one, in which another stream of
-// that name is made and deleted. That deletion is not for the first stream, which is served again when its server returns.
+// While the server of a stream is away the other two lose the meta group. They bootstrap a new one, in which another
+// stream of that name is made and deleted. That deletion is not for the first stream, which is served again when its
+// server returns.
 func TestDeletionIsForOneStreamOnly(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	away := s.fill(s.clients[0], "S", 1)
 	for i := range s.servers {
 		s.stop(i)
 	}
 	clear(s.servers)
 	for _, i := range []int{(away + 1) % 3, (away + 2) % 3} {
-		s.removeList(i)
+		s.removeMeta(i)
 		s.start(i)
 	}
 	js := s.clients[(away+1)%3]
@@ -162,7 +163,7 @@ func TestDeletionIsForOneStreamOnly(t *testing.T) {
 	check(t, js.DeleteStream(t.Context(), "S"))
 	s.start(away)
 	s.await("the first stream is listed", func() error {
-		if _, err := os.Stat(s.folder(away, "S")); err != nil {
+		if _, err := os.Stat(s.streamDir(away, "S")); err != nil {
 			t.Fatalf("the first stream was deleted too: %v", err)
 		}
 		names := js.StreamNames(t.Context())
@@ -171,17 +172,17 @@ func TestDeletionIsForOneStreamOnly(t *testing.T) {
 		}
 		return nil
 	})
-	s.awaitWhole(js, "S")
+	s.awaitFilled(js, "S")
 }
 
-// Three servers of five end, the leader of a stream among them. Nobody can lead the list of streams, and the stream,
-// which has two copies left, gets another leader and takes messages. [JC-43] [JC-47]
-func TestPublishesNeedNoLeaderOfTheList(t *testing.T) {
+// Three servers of five end, the leader of a stream among them. The meta group has no quorum, and the stream, which
+// has two replicas left, gets another leader and takes messages. [JC-43] [JC-47]
+func TestPublishesNeedNoMetaLeader(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 5, 0)
-	s.awaitKeepers(5)
+	s := startCluster(t, 5, 0)
+	s.awaitMetaSize(5)
 	leader := s.fill(s.clients[0], "S", 3)
-	stay := s.findCopies(s.clients[0], "S")[1:]
+	stay := s.findReplicas(s.clients[0], "S")[1:]
 	for i := range s.servers {
 		if i != leader && i != stay[0] && i != stay[1] {
 			s.stop(i)
@@ -190,7 +191,7 @@ func TestPublishesNeedNoLeaderOfTheList(t *testing.T) {
 	s.stop(leader)
 	for _, i := range stay {
 		s.await("a list without a leader", func() error {
-			if list := s.describeList(i); list.Leader != "" {
+			if list := s.describeMeta(i); list.Leader != "" {
 				return fmt.Errorf("%s leads it", list.Leader)
 			}
 			return nil
@@ -199,42 +200,42 @@ func TestPublishesNeedNoLeaderOfTheList(t *testing.T) {
 	for n := range uint64(10) {
 		ack, err := s.clients[stay[n%2]].Publish(t.Context(), "S", nil, jetstream.WithRetryAttempts(20))
 		if err != nil || ack.Sequence != fillCount+n+1 {
-			t.Fatalf("without a leader of the list a publish is answered with %+v, %v", ack, err)
+			t.Fatalf("without a meta leader a publish is answered with %+v, %v", ack, err)
 		}
 	}
 }
 
-// listGroup is who keeps the list of streams.
-type listGroup struct {
+// metaGroup is the meta group as /jsz shows it.
+type metaGroup struct {
 	Leader   string        `json:"leader"`
 	Size     int           `json:"cluster_size"`
-	Replicas []listReplica `json:"replicas"`
+	Replicas []metaReplica `json:"replicas"`
 }
 
-// listReplica is another server that keeps the list.
-type listReplica struct {
+// metaReplica is another member of the meta group.
+type metaReplica struct {
 	Offline bool `json:"offline"`
 }
 
-// describeList returns what a server knows of those who keep the list.
-func (s *sharedCluster) describeList(server int) listGroup {
+// describeMeta returns a server's view of the meta group.
+func (s *jsCluster) describeMeta(server int) metaGroup {
 	s.t.Helper()
 	var page struct {
-		List listGroup `json:"meta_cluster"`
+		List metaGroup `json:"meta_cluster"`
 	}
 	harness.GetJSON(s.t, s.servers[server], "/jsz", &page)
 	return page.List
 }
 
-// awaitKeepers waits until all running servers know that so many keep the list.
-func (s *sharedCluster) awaitKeepers(n int) {
+// awaitMetaSize waits until all running servers see a meta group of this size.
+func (s *jsCluster) awaitMetaSize(n int) {
 	s.t.Helper()
 	for i, js := range s.clients {
 		if js == nil {
 			continue
 		}
 		s.await("all servers keep the list", func() error {
-			if list := s.describeList(i); list.Size != n {
+			if list := s.describeMeta(i); list.Size != n {
 				return fmt.Errorf("N%d knows of %d", i+1, list.Size)
 			}
 			return nil
@@ -242,8 +243,8 @@ func (s *sharedCluster) awaitKeepers(n int) {
 	}
 }
 
-// findCopies returns the servers that have a stream, the one that leads it first.
-func (s *sharedCluster) findCopies(js jetstream.JetStream, name string) (servers []int) {
+// findReplicas returns the servers that have a stream, the one that leads it first.
+func (s *jsCluster) findReplicas(js jetstream.JetStream, name string) (servers []int) {
 	s.t.Helper()
 	s.await("a leader of "+name, func() error {
 		info, err := s.describe(js, name)

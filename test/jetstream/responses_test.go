@@ -10,11 +10,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A step-down of a stream or consumer with one copy succeeds without a look at its body, and the
-// stream stays where it is. [JC-40] [JC-42]
-func TestStepDownOfOneCopyDoesNothing(t *testing.T) {
+// A step-down of an R1 stream or consumer succeeds whatever its body is, and the stream stays where it is. [JC-40]
+// [JC-42]
+func TestStepDownOfOneReplicaDoesNothing(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "ONE"}, 0)
 	st := s.create(jetstream.StreamConfig{Name: "THREE", Replicas: 3}, 0)
 	for _, c := range []jetstream.ConsumerConfig{{Durable: "ONE", Replicas: 1}, {Durable: "THREE"}} {
@@ -31,7 +31,7 @@ func TestStepDownOfOneCopyDoesNothing(t *testing.T) {
 // In a cluster an unknown stream has an empty list of consumers, but no names. [JC-21]
 func TestConsumersOfAnUnknownStream(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 2, 0)
+	s := startCluster(t, 2, 0)
 	s.expectCode(s.conns[0], "CONSUMER.NAMES.NONE", "", 10059)
 	s.expectCode(s.conns[0], "CONSUMER.LIST.NONE", "", 0)
 	var page struct {
@@ -48,7 +48,7 @@ func TestConsumerInfoWithABody(t *testing.T) {
 	t.Parallel()
 	nc := harness.Connect(t, harness.StartEmbedded(t, withStreams(t)))
 	for body, want := range map[string]int{`{"offset":1}`: 10038, "{}": 10059} {
-		var a apiAnswer
+		var a apiResponse
 		if harness.RequestJSON(t, nc, api.Prefix+"CONSUMER.INFO.S.C", body, &a); a.code() != want {
 			t.Errorf("with %s: error %v, want %d", body, a.Error, want)
 		}

@@ -10,11 +10,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Streams that copy by a durable consumer acknowledge what they have stored: an
-// origin that keeps messages for as long as somebody wants them lets go of them
-// then, and what comes while the copy is away is there when it is back.
-// [J-93] [J-106]
-func TestCopiesByDurableConsumers(t *testing.T) {
+// Mirrors and sources with a durable consumer acknowledge what they have stored. An origin with interest or work queue
+// retention removes messages only then, so none is missed while they are away. [J-93] [J-106]
+func TestSourcingByDurableConsumers(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
 		origin := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{
@@ -44,9 +42,9 @@ func TestCopiesByDurableConsumers(t *testing.T) {
 		mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: mirroring}))
 		config := jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{sourcing}}
 		sourced := must[jetstream.Stream](t)(js.CreateStream(ctx, config))
-		publishes(2500) // more than may wait for acknowledgement
-		copied(ctx, t, mirror, "o", sent)
-		copied(ctx, t, sourced, "o", sent)
+		publishes(2500) // more than max_ack_pending
+		awaitSourced(ctx, t, mirror, "o", sent)
+		awaitSourced(ctx, t, sourced, "o", sent)
 		empty := func() bool { return must[*jetstream.StreamInfo](t)(origin.Info(ctx)).State.Msgs == 0 }
 		harness.Until(t, "the origin lets go of what is copied", empty)
 
@@ -54,19 +52,19 @@ func TestCopiesByDurableConsumers(t *testing.T) {
 		config.Subjects = []string{"elsewhere"}
 		must[jetstream.Stream](t)(js.UpdateStream(ctx, config))
 		publishes(20)
-		copied(ctx, t, mirror, "o", sent)
+		awaitSourced(ctx, t, mirror, "o", sent)
 		if n := must[*jetstream.StreamInfo](t)(origin.Info(ctx)).State.Msgs; n != 20 {
 			t.Errorf("%d messages are kept for the copy that is away, want 20", n)
 		}
 		config.Sources = []*jetstream.StreamSource{sourcing}
 		must[jetstream.Stream](t)(js.UpdateStream(ctx, config))
-		copied(ctx, t, sourced, "o", sent)
+		awaitSourced(ctx, t, sourced, "o", sent)
 		harness.Until(t, "the origin lets go of the rest", empty)
 	})
 }
 
-// A consumer that does not fit is told of in the info of the stream. [J-106]
-func TestCopyTellsOfUnfitConsumer(t *testing.T) {
+// Stream info reports a consumer that is unsuitable for sourcing. [J-106]
+func TestSourceReportsUnsuitableConsumer(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORIGIN"}))

@@ -17,30 +17,30 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// ackPatience is how long a publisher waits for an acknowledgement.
-const ackPatience = 10 * time.Second
+// ackTimeout is how long a publisher waits for an acknowledgement.
+const ackTimeout = 10 * time.Second
 
 // publishers publish to the stream S with plain requests, and never repeat one.
 type publishers struct {
-	*sharedCluster
+	*jsCluster
 	acked   atomic.Uint64
 	ended   atomic.Bool
 	workers sync.WaitGroup
 }
 
-// startPublishers makes the stream, with three copies.
-func startPublishers(s *sharedCluster) *publishers {
+// startPublishers makes the stream, with three replicas.
+func startPublishers(s *jsCluster) *publishers {
 	s.t.Helper()
 	cfg := jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Replicas: 3, MaxMsgs: 1000}
 	s.await("the servers know of each other", func() error {
 		_, err := s.clients[0].CreateStream(s.t.Context(), cfg)
 		return err
 	})
-	p := &publishers{sharedCluster: s}
+	p := &publishers{jsCluster: s}
 	s.leaderOf("S", 3)
 	for _, nc := range s.conns {
 		s.await("each server knows the way to the stream", func() error {
-			_, err := nc.Request("s.first", nil, ackPatience)
+			_, err := nc.Request("s.first", nil, ackTimeout)
 			return err
 		})
 		p.acked.Add(1)
@@ -49,8 +49,8 @@ func startPublishers(s *sharedCluster) *publishers {
 	return p
 }
 
-// publishOn starts a publisher on a server that has up to window messages under way. Each has to be
-// acknowledged once, and they have to be stored in their order.
+// publishOn starts a publisher on a server that has up to window messages in flight. Each has to be acknowledged once,
+// and they have to be stored in their order.
 func (p *publishers) publishOn(server, window int) {
 	nc, inbox := p.conns[server], nats.NewInbox()+"."
 	acks := must[*nats.Subscription](p.t)(nc.SubscribeSync(inbox + "*"))
@@ -65,7 +65,7 @@ func (p *publishers) publishOn(server, window int) {
 				break
 			}
 			var ack struct{ Seq uint64 }
-			m, err := acks.NextMsg(ackPatience)
+			m, err := acks.NextMsg(ackTimeout)
 			if err != nil || json.Unmarshal(m.Data, &ack) != nil || ack.Seq == 0 {
 				p.t.Errorf("a publisher on N%d is answered with %+v, %v", server+1, m, err)
 				return
@@ -119,13 +119,13 @@ func (p *publishers) checkStored(server int) {
 	}
 }
 
-// The leader of a stream steps down again and again, while clients of all servers publish, one of them a
-// server without a copy. Other subscribers draw each message to every server, whichever leads.
-// No publish fails, none is stored twice, and each client's keep their order. [JC-40]
+// The leader of a stream steps down again and again, while clients of all servers publish, one of them a server
+// without a replica. Other subscribers draw each message to every server, whichever leads. No publish fails, none is
+// stored twice, and each client's keep their order. [JC-40]
 func TestPublishesThroughStepDowns(t *testing.T) {
 	for _, watched := range []bool{false, true} {
 		t.Run(fmt.Sprint("watched=", watched), func(t *testing.T) {
-			p := startPublishers(startSharing(t, 4, 0))
+			p := startPublishers(startCluster(t, 4, 0))
 			for i, nc := range p.conns {
 				if watched {
 					must[*nats.Subscription](t)(nc.Subscribe("s.x", func(*nats.Msg) {}))
@@ -136,7 +136,7 @@ func TestPublishesThroughStepDowns(t *testing.T) {
 			leader := p.awaitInfo(0, "").Cluster.Leader
 			for range 10 {
 				p.awaitMore()
-				must[*nats.Msg](t)(p.conns[0].Request("$JS.API.STREAM.LEADER.STEPDOWN.S", nil, ackPatience))
+				must[*nats.Msg](t)(p.conns[0].Request("$JS.API.STREAM.LEADER.STEPDOWN.S", nil, ackTimeout))
 				leader = p.awaitInfo(0, leader).Cluster.Leader
 			}
 			p.checkStored(0)
@@ -144,13 +144,13 @@ func TestPublishesThroughStepDowns(t *testing.T) {
 	}
 }
 
-// The server that leads a stream is stopped, at once or gently. The clients of the others notice
-// nothing. [JC-92] [JC-93]
+// The server that leads a stream is stopped, at once or in lame duck mode. The clients of the others notice nothing.
+// [JC-92] [JC-93]
 func TestPublishesThroughAShutdown(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(harness.Server, testing.TB){"stop": harness.Server.Stop, "lame duck": harness.Server.LameDuck} {
 		t.Run(name, func(t *testing.T) {
-			p := startPublishers(startSharing(t, 3, 0))
+			p := startPublishers(startCluster(t, 3, 0))
 			leader := p.leaderOf("S", 3)
 			other := (leader + 1) % 3
 			for _, i := range []int{other, (leader + 2) % 3} {

@@ -19,19 +19,19 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A stream that keeps 8 MB has publishers that never pause, some with large messages, and a consumer. It refuses
-// none of the messages, no copy fails, and each server frees the disk space of old messages and of its
-// journal while the load goes on.
-func TestBusyCopiesFreeDiskSpace(t *testing.T) {
+// A stream that keeps 8 MB has publishers that never pause, some with large messages, and a consumer. It refuses none
+// of the messages, no replica fails, and each server frees the disk space of old messages and of its journal while the
+// load continues.
+func TestBusyReplicasFreeDiskSpace(t *testing.T) {
 	const enough, most = 300 << 20, 150 << 20
 	x := startTrio(t, "always")
 	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, MaxBytes: 8 << 20})
-	x.whole()
+	x.awaitCurrent()
 	c, err := s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "d"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	consuming, err := c.Consume(func(m jetstream.Msg) { _ = m.Ack() }, jetstream.PullMaxMessages(8)) // or it comes again
+	consuming, err := c.Consume(func(m jetstream.Msg) { _ = m.Ack() }, jetstream.PullMaxMessages(8)) // a lost acknowledgement only causes a redelivery
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,20 +60,20 @@ func TestBusyCopiesFreeDiskSpace(t *testing.T) {
 	for i, dir := range x.dirs {
 		harness.Within(t, time.Minute, fmt.Sprintf("N%d uses less than 150 MB", i+1), func() bool { return countBytes(dir) < most })
 	}
-	x.expectNoCopyFailed()
+	x.expectNoReplicaFailed()
 }
 
-// expectNoCopyFailed looks in the logs of the servers that run for copies that had to be opened anew.
-func (x *trio) expectNoCopyFailed() {
+// expectNoReplicaFailed checks the logs of the running servers for replicas that had to be reopened.
+func (x *trio) expectNoReplicaFailed() {
 	x.t.Helper()
 	for i, srv := range x.servers {
 		if _, line, found := strings.Cut(srv.Log(), "local replica failed"); found {
-			x.t.Errorf("the copy of N%d cannot go on%.200s", i+1, line)
+			x.t.Errorf("the replica of N%d has failed%.200s", i+1, line)
 		}
 	}
 }
 
-// countBytes returns the size of all files in a folder.
+// countBytes returns the size of all files in a directory.
 func countBytes(dir string) (n int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -87,14 +87,14 @@ func countBytes(dir string) (n int64) {
 	return n
 }
 
-// An atomic batch is one entry of the stream's log, and an entry has a largest size. A batch above it is refused,
-// and the stream goes on.
-func TestBatchTooLargeForCopies(t *testing.T) {
+// An atomic batch is one entry of the stream's log, and the size of an entry is limited. A batch above it is refused,
+// and the stream continues.
+func TestBatchTooLargeToReplicate(t *testing.T) {
 	x := startTrio(t, "2m")
 	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, AllowAtomicPublish: true})
-	x.whole()
-	publishBatch := func(id string, messages int) (answer string) {
-		for i := 1; i <= messages && answer == ""; i++ {
+	x.awaitCurrent()
+	publishBatch := func(id string, messages int) (response string) {
+		for i := 1; i <= messages && response == ""; i++ {
 			m := nats.NewMsg("s.x")
 			m.Data = make([]byte, 1000<<10)
 			m.Header.Set("Nats-Batch-Id", id)
@@ -106,17 +106,17 @@ func TestBatchTooLargeForCopies(t *testing.T) {
 			if err != nil {
 				return err.Error()
 			}
-			answer = string(reply.Data)
+			response = string(reply.Data)
 		}
-		return answer
+		return response
 	}
 	for messages, want := range map[int]string{40: "atomic publish batch is too large: 24", 24: `"count":24`} {
 		harness.Within(t, 2*time.Minute, fmt.Sprintf("a batch of %d MB gets %s", messages, want), func() bool {
-			answer := publishBatch(nuid.Next(), messages)
-			t.Logf("%d MB: %s", messages, answer)
-			return strings.Contains(answer, want) // on a busy machine the leader may change meanwhile
+			response := publishBatch(nuid.Next(), messages)
+			t.Logf("%d MB: %s", messages, response)
+			return strings.Contains(response, want) // on a busy host the leader may change meanwhile
 		})
 	}
-	x.whole()
-	x.expectNoCopyFailed()
+	x.awaitCurrent()
+	x.expectNoReplicaFailed()
 }

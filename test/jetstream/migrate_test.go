@@ -7,26 +7,22 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Whatever a nats-server was told to store, midge has when it is started in its
-// place: what that server has itself when it starts again, to the consumers'
-// positions. After a kill, old releases bring back what was deleted; midge need not. The
-// server's own files stay as they are. MIDGE_TAKEOVER_SEED runs another seed.
-func TestMidgeTakesOverFromNATSServer(t *testing.T) {
+// midge, started on a nats-server's store, has all that this server has after its own restart, including the
+// consumers' positions. After a kill, old releases bring back deleted messages; midge need not. nats-server's files
+// stay unchanged.
+func TestMigrationFromNATSServer(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
-		seed, err := strconv.ParseUint(os.Getenv("MIDGE_TAKEOVER_SEED"), 10, 64)
-		if err != nil {
-			seed = 1
-		}
+		seed, _ := testutil.Seeds(1)
 		for _, killed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("killed %v, seed %d", killed, seed), func(t *testing.T) {
 				config := withStreams(t)
@@ -130,7 +126,7 @@ func compareInventories(t *testing.T, want, got map[string]stored, killed bool) 
 		}
 		for seq, m := range w.messages {
 			if killed && w.limited && seq < g.first {
-				continue // it made room for what is back
+				continue // it was discarded for a message that came back
 			}
 			if g.messages[seq] != m {
 				t.Errorf("%s: message %d is %.200q, want %.200q", name, seq, g.messages[seq], m)
@@ -147,10 +143,9 @@ func compareInventories(t *testing.T, want, got map[string]stored, killed bool) 
 	}
 }
 
-// A queue that nats-server has copied into other streams has consumers for that, and midge's
-// copies have their own. The log names the old ones, and without them the queue empties.
-// [J-27] [J-93]
-func TestTakenOverQueueWithCopies(t *testing.T) {
+// A queue that nats-server has mirrored and sourced has consumers for that, and midge creates its own. The log names
+// the old ones, and once they are deleted the queue empties. [J-27] [J-93]
+func TestMigratedQueueWithSources(t *testing.T) {
 	config := withStreams(t)
 	old := harness.StartPeer(t, harness.CurrentNATS, config)
 	ctx, js := open(t, old)
@@ -169,7 +164,7 @@ func TestTakenOverQueueWithCopies(t *testing.T) {
 	arrived := func() {
 		t.Helper()
 		for _, name := range []string{"ARCHIVE", "MIRROR"} {
-			copied(ctx, t, must[jetstream.Stream](t)(js.Stream(ctx, name)), "job", sent)
+			awaitSourced(ctx, t, must[jetstream.Stream](t)(js.Stream(ctx, name)), "job", sent)
 		}
 	}
 	arrived()

@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// moveLeader has another server lead a stream with three copies, and waits until all clients reach it.
-func (s *sharedCluster) moveLeader(name string) {
+// moveLeader has another server lead a stream with three replicas, and waits until all clients reach it.
+func (s *jsCluster) moveLeader(name string) {
 	s.t.Helper()
-	old := s.holders(name, 3)[0]
+	old := s.awaitPeers(name, 3)[0]
 	s.expectCode(s.conns[0], "STREAM.LEADER.STEPDOWN."+name, "", 0)
 	s.await("another leader than "+old, func() error {
-		if s.holders(name, 3)[0] == old {
+		if s.awaitPeers(name, 3)[0] == old {
 			return errors.New("it still leads")
 		}
 		return nil
@@ -26,10 +26,10 @@ func (s *sharedCluster) moveLeader(name string) {
 	s.leaderOf(name, 3)
 }
 
-// A push consumer goes on by itself under the next leader, with the next numbers. [JC-53]
+// A push consumer continues by itself under the next leader, with the next sequences. [JC-53]
 func TestPushConsumerThroughAStepDown(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 0)
 	deliveries := harness.Subscribe(t, s.conns[0], "deliver")
 	config := jetstream.ConsumerConfig{Durable: "C", DeliverSubject: "deliver", AckPolicy: jetstream.AckExplicitPolicy}
@@ -50,12 +50,12 @@ func TestPushConsumerThroughAStepDown(t *testing.T) {
 	}
 }
 
-// An acknowledged message leaves all copies, and the next leader goes on with the one behind it. [JC-54]
-func TestAcknowledgedMessageLeavesAllCopies(t *testing.T) {
+// An acknowledged message is removed from all replicas, and the next leader continues with the following one. [JC-54]
+func TestAcknowledgedMessageLeavesAllReplicas(t *testing.T) {
 	t.Parallel()
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.WorkQueuePolicy, jetstream.InterestPolicy} {
 		t.Run(retention.String(), func(t *testing.T) {
-			s := startSharing(t, 3, 0)
+			s := startCluster(t, 3, 0)
 			st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3, Retention: retention}, 0)
 			must[jetstream.Consumer](t)(st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy}))
 			for range 3 {
@@ -74,7 +74,7 @@ func TestAcknowledgedMessageLeavesAllCopies(t *testing.T) {
 // A new consumer counts all that was acknowledged, whatever server its client is on. [JC-58]
 func TestNewConsumerCountsExactly(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	st := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 0)
 	for round := range 6 {
 		check(t, st.Purge(t.Context()))
@@ -88,12 +88,12 @@ func TestNewConsumerCountsExactly(t *testing.T) {
 	}
 }
 
-// Clients on all servers change a key in turn. Only who knows the last revision may, and a watcher sees
+// Clients on all servers change a key in turn. Only an update with the last revision succeeds, and a watcher sees
 // every value in order. [JC-84]
-func TestBucketWithThreeCopies(t *testing.T) {
+func TestBucketWithThreeReplicas(t *testing.T) {
 	t.Parallel()
 	const revisions = 9
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 0) // all servers are known then
 	ctx := t.Context()
 	first := must[jetstream.KeyValue](t)(s.clients[0].CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3, History: revisions}))
@@ -118,12 +118,12 @@ func TestBucketWithThreeCopies(t *testing.T) {
 // The tags of a server count as soon as it has joined. [JC-9] [JC-30]
 func TestTagsOfANewServer(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 2, 0)
+	s := startCluster(t, 2, 0)
 	s.expectCode(s.conns[0], "STREAM.CREATE.S", `{"name":"S","placement":{"tags":["ssd"]}}`, 10005)
 	s.more = `server_tags: ["SSD"]`
 	s.add()
 	s.create(jetstream.StreamConfig{Name: "S", Placement: &jetstream.Placement{Tags: []string{"ssd"}}}, 1)
-	if on := s.holders("S", 1); on[0] != "N3" {
+	if on := s.awaitPeers("S", 1); on[0] != "N3" {
 		t.Errorf("the stream is on %s", on[0])
 	}
 }

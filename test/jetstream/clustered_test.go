@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,132 +21,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// sharedCluster is a cluster whose servers share their streams.
-type sharedCluster struct {
-	t       *testing.T
-	servers []harness.Server
-	dirs    []string
-	clients []jetstream.JetStream // one on each
-	conns   []*nats.Conn
-
-	more    string // of each configuration
-	alone   bool   // servers without cluster
-	far     int    // how many of the servers are in another cluster
-	gateway string // address of the first server's
-}
-
-func (s *sharedCluster) config(i int) string {
-	routes := []string{}
-	for _, o := range s.servers {
-		if o != nil {
-			routes = append(routes, fmt.Sprintf("%q", "nats-route://"+o.ClusterAddr()))
-		}
-	}
-	size, cluster := len(s.dirs), fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, strings.Join(routes, ","))
-	if s.far > 0 {
-		cluster = s.joined(i)
-	}
-	if s.alone {
-		cluster = ""
-	}
-	return fmt.Sprintf(`
-		server_name: N%d
-		jetstream { store_dir: %q, cluster_size: %d, max_file: 64MB, max_mem: 64MB }
-		%s
-		accounts { A { jetstream { max_file: 2MB, max_mem: 1MB }, users: [{user: a, password: a}] }, SYS { users: [{user: sys, password: sys}] } }
-		system_account: SYS
-		%s
-	`, i+1, s.dirs[i], size, cluster, s.more)
-}
-
-// joined returns the links of a server in one of two clusters.
-func (s *sharedCluster) joined(i int) string {
-	near := len(s.dirs) - s.far
-	name, other, from := "NEAR", "FAR", 0
-	if i >= near {
-		name, other, from = other, name, near
-	}
-	routes, gateways := "", ""
-	if i > from {
-		routes = fmt.Sprintf(`, routes: ["nats-route://%s"]`, s.servers[from].ClusterAddr())
-	}
-	if i >= near {
-		gateways = fmt.Sprintf(`, gateways: [{ name: %s, urls: ["nats://%s"] }]`, other, s.gateway)
-	}
-	port := "-1"
-	if i == 0 {
-		s.gateway = fmt.Sprint("127.0.0.1:", harness.FreePort(s.t))
-		_, port, _ = strings.Cut(s.gateway, ":")
-	}
-	return fmt.Sprintf(`cluster { name: %s, listen: "127.0.0.1:-1"%s }, gateway { name: %s, listen: "127.0.0.1:%s"%s }`, name, routes, name, port, gateways)
-}
-
-// startSharing starts a cluster, or two if far servers are in another one, and waits until all
-// servers keep the list and have heard each other. More is added to each server's configuration.
-func startSharing(t *testing.T, size, far int, more ...string) *sharedCluster {
-	t.Helper()
-	s := &sharedCluster{t: t, far: far, more: strings.Join(more, "\n"), servers: make([]harness.Server, size), dirs: make([]string, size), clients: make([]jetstream.JetStream, size), conns: make([]*nats.Conn, size)}
-	for i := range size {
-		s.dirs[i] = t.TempDir()
-	}
-	for i := range size {
-		s.start(i)
-	}
-	s.await("a list of streams", func() error {
-		for i, js := range s.clients {
-			if _, err := js.AccountInfo(t.Context()); err != nil {
-				return err
-			}
-			if list := s.describeList(i); len(list.Replicas) != size-1 || slices.Contains(list.Replicas, listReplica{Offline: true}) {
-				return fmt.Errorf("N%d does not know all others yet: %+v", i+1, list)
-			}
-			if code, body := harness.Get(t, s.servers[i], "/healthz?js-meta-only=1"); code != http.StatusOK {
-				return fmt.Errorf("N%d has no vote yet: %s", i+1, body)
-			}
-		}
-		return nil
-	})
-	return s
-}
-
-func (s *sharedCluster) start(i int) {
-	s.t.Helper()
-	s.servers[i] = nil
-	s.servers[i] = harness.StartEmbedded(s.t, s.config(i))
-	nc, err := nats.Connect(s.servers[i].URL(), nats.UserInfo("a", "a"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(nc.Close)
-	if s.clients[i], err = jetstream.New(nc); err != nil {
-		s.t.Fatal(err)
-	}
-	s.conns[i] = nc
-}
-
-// await waits until something holds.
-func (s *sharedCluster) await(what string, f func() error) {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
-	defer cancel()
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			s.t.Fatalf("%s: %v", what, err)
-		}
-	}
-}
-
 // Every server of a cluster has streams, and every client reaches all of them, whatever
 // server it is on. [JC-11] [JC-20] [JC-21]
-func TestSharedStreams(t *testing.T) {
+func TestClusteredStreams(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	on := make(map[string]int)
 	var names []string
@@ -244,12 +122,11 @@ func isError(err error, code int) bool {
 	return errors.As(err, &api) && int(api.ErrorCode) == code
 }
 
-// The streams of a server that is away stay in the list and keep their names and subjects.
-// They can be deleted, and are gone when it returns; the others have all that they had.
-// [JC-49]
-func TestSharedStreamsOfAServerThatIsAway(t *testing.T) {
+// The streams of a server that is away stay assigned and keep their names and subjects. They can be deleted, and are
+// gone when it returns; the others have all that they had. [JC-49]
+func TestStreamsOfAServerThatIsAway(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	at := make(map[int]string) // a stream on each server
 	for i := 0; len(at) < 3 && i < 9; i++ {
@@ -305,11 +182,11 @@ func TestSharedStreamsOfAServerThatIsAway(t *testing.T) {
 	}
 }
 
-// A stream in memory ends with its server. When that is back its name is not taken for good: the
-// stream is there again, empty, or is gone if it was to keep messages for its consumers. [JC-59]
-func TestSharedStreamsInMemory(t *testing.T) {
+// A memory stream ends with its server. After the restart its name is not blocked: the stream is back but empty, or is
+// deleted if it has interest retention. [JC-59]
+func TestClusteredStreamsInMemory(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 2, 0)
+	s := startCluster(t, 2, 0)
 	ctx := t.Context()
 	at := make(map[string]int)
 	for name, retention := range map[string]jetstream.RetentionPolicy{"BUCKET": jetstream.LimitsPolicy, "JOBS": jetstream.WorkQueuePolicy, "NEWS": jetstream.InterestPolicy} {
@@ -351,7 +228,7 @@ func TestSharedStreamsInMemory(t *testing.T) {
 // have what was purged. [J-94]
 func TestMirrorElsewhereLeavesReadsToItsOrigin(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 2, 0)
+	s := startCluster(t, 2, 0)
 	ctx, js := t.Context(), s.clients[0]
 	create := func(c jetstream.StreamConfig) string {
 		t.Helper()
@@ -402,11 +279,10 @@ func TestMirrorElsewhereLeavesReadsToItsOrigin(t *testing.T) {
 	}
 }
 
-// Streams on different servers belong to one account: they copy each other, and share its
-// limits. [JC-60]
-func TestSharedStreamsOfOneAccount(t *testing.T) {
+// Streams on different servers belong to one account: they mirror and source each other, and share its limits. [JC-60]
+func TestClusteredStreamsOfOneAccount(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 2, 0)
+	s := startCluster(t, 2, 0)
 	ctx := t.Context()
 	servers := make(map[string]bool)
 	create := func(c jetstream.StreamConfig) {
@@ -429,7 +305,7 @@ func TestSharedStreamsOfOneAccount(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.await("the copies are complete", func() error {
+	s.await("the mirror and the source are complete", func() error {
 		for name, want := range map[string]uint64{"MIRROR": 3, "SUM": 3} {
 			st, err := s.clients[1].Stream(ctx, name)
 			if err != nil {
@@ -457,11 +333,11 @@ func TestSharedStreamsOfOneAccount(t *testing.T) {
 	}
 }
 
-// Servers of which one has served for all begin to share their streams: nothing is lost, and
-// where two have a stream of one name, the one counts that was served.
-func TestSharingBegins(t *testing.T) {
+// An active server and its standby become a JetStream cluster. Nothing is lost, and of two streams with one name the
+// one that was served wins.
+func TestStandbyPairBecomesACluster(t *testing.T) {
 	t.Parallel()
-	s := &sharedCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2)}
+	s := &jsCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2)}
 	ctx := t.Context()
 	// Each was alone once and has a stream S.
 	for i := range 2 {
@@ -500,16 +376,16 @@ func TestSharingBegins(t *testing.T) {
 	if m, err := st.GetMsg(ctx, 1); err != nil || string(m.Data) != "0" {
 		t.Errorf("S has the message %v of the server that stood by: %v", m, err)
 	}
-	harness.Until(t, "the other S is told of", func() bool {
+	harness.Until(t, "the other S is reported", func() bool {
 		return strings.Contains(s.servers[1].Log(), "stream 'A > S' is offline: another server of this system has a stream with the same name, or with a subject in common")
 	})
 }
 
-// Clusters that are joined by gateways have one list. A stream goes to the cluster of the client
-// that asks for it, or to the one that its placement names. [JC-20] [JC-30]
-func TestSharedStreamsOfTwoClusters(t *testing.T) {
+// Clusters that are joined by gateways have one meta group. A stream goes to the cluster of the client that asks for
+// it, or to the one that its placement names. [JC-20] [JC-30]
+func TestStreamsOfTwoClusters(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 4, 2)
+	s := startCluster(t, 4, 2)
 	ctx := t.Context()
 	for i, js := range s.clients {
 		near, other := "NEAR", "FAR"
@@ -544,10 +420,10 @@ func TestSharedStreamsOfTwoClusters(t *testing.T) {
 	}
 }
 
-// Calls that arrive while the servers agree on who leads the list wait for that. [JC-23]
-func TestSharedStreamsThroughAnElection(t *testing.T) {
+// Requests that arrive during the election of a meta leader wait for it. [JC-23]
+func TestRequestsThroughAMetaElection(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	for i := range 3 {
 		s.servers[i].Stop(t)
 		if _, err := s.clients[(i+1)%3].CreateStream(t.Context(), jetstream.StreamConfig{Name: fmt.Sprint("S", i)}); err != nil {
@@ -561,10 +437,10 @@ func TestSharedStreamsThroughAnElection(t *testing.T) {
 	}
 }
 
-// A stream whose server has lost it is told of, and can be deleted: then its name is free.
-func TestSharedStreamThatIsLost(t *testing.T) {
+// A stream whose files are lost is reported, and can be deleted to free its name.
+func TestClusteredStreamThatIsLost(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 2, 0)
+	s := startCluster(t, 2, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
 	if err != nil {
@@ -586,15 +462,14 @@ func TestSharedStreamThatIsLost(t *testing.T) {
 		t.Errorf("delete: %v", err)
 	}
 	if _, err := s.clients[at].CreateStream(ctx, jetstream.StreamConfig{Name: "S"}); err != nil {
-		t.Errorf("create it anew: %v", err)
+		t.Errorf("create it again: %v", err)
 	}
 }
 
-// Questions that are under way while a server stops are all answered, if only with "offline", and
-// not left to time out. [JC-23]
-func TestQuestionsWhileAServerStops(t *testing.T) {
+// Requests that are in flight while a server stops all get a response, if only "offline", and do not time out. [JC-23]
+func TestRequestsWhileAServerStops(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	subjects := []string{"$JS.API.INFO"}
 	for i := range 4 {
 		c := jetstream.StreamConfig{Name: fmt.Sprint("S", i), Replicas: 1 + i/3*2}
@@ -619,11 +494,11 @@ func TestQuestionsWhileAServerStops(t *testing.T) {
 	askers.Wait()
 }
 
-// What was just created can be used at once, on every server and without retries: the answer does not
-// overtake the news of its subjects. [JC-20]
+// What was just created can be used at once, on every server and without retries: the response does not overtake the
+// interest in its subjects. [JC-20]
 func TestCreatedIsUsableAtOnce(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	for i := range 60 {
 		name, js := fmt.Sprint("S", i), s.clients[i%3]
@@ -643,11 +518,11 @@ func TestCreatedIsUsableAtOnce(t *testing.T) {
 	}
 }
 
-// A stream that is deleted and made again at once is placed anew: it avoids a server that has become
-// the busiest one meanwhile.
-func TestStreamMadeAgainIsPlacedAnew(t *testing.T) {
+// A stream that is deleted and made again at once is placed again: it avoids a server that has become the busiest one
+// meanwhile.
+func TestRecreatedStreamIsPlacedAgain(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0, "server_tags: [$server_name]")
+	s := startCluster(t, 3, 0, "server_tags: [$server_name]")
 	js := s.clients[0]
 	create := func(name string, place *jetstream.Placement) (server string) {
 		st, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Placement: place})
@@ -664,12 +539,12 @@ func TestStreamMadeAgainIsPlacedAnew(t *testing.T) {
 	}
 }
 
-// A delete is answered by the server that carries it out. The leader of the list, which may get to the
-// call when the stream is gone, does not say "not found" instead. [JC-21]
+// A delete is answered by the server that carries it out. The meta leader, which may get to the request when the
+// stream is gone, does not say "not found" instead. [JC-21]
 func TestDeleteIsAnsweredOnce(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
-	leader := indexOf(s.describeList(0).Leader)
+	s := startCluster(t, 3, 0)
+	leader := indexOf(s.describeMeta(0).Leader)
 	nc := s.conns[(leader+1)%3]
 	for i := range 3 {
 		name := fmt.Sprint("S", i)

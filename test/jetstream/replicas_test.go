@@ -19,9 +19,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// leaderOf returns the number of the server that leads a stream, and waits until all others have
-// everything.
-func (s *sharedCluster) leaderOf(name string, copies int) (leader int) {
+// leaderOf waits until a stream has so many current replicas, and returns the index of its leader.
+func (s *jsCluster) leaderOf(name string, copies int) (leader int) {
 	s.t.Helper()
 	s.await("a leader of "+name, func() error {
 		for _, js := range s.clients {
@@ -49,20 +48,19 @@ func (s *sharedCluster) leaderOf(name string, copies int) (leader int) {
 	return leader
 }
 
-// stop ends a server, which has no client any more.
-func (s *sharedCluster) stop(i int) {
+// stop closes a server's client and stops the server.
+func (s *jsCluster) stop(i int) {
 	s.t.Helper()
 	s.conns[i].Close()
 	s.clients[i] = nil
 	s.servers[i].Stop(s.t)
 }
 
-// A stream with three copies takes messages from clients on every server, and goes on when the
-// server that leads it ends: everything that was acknowledged is there, for its consumers too.
-// [JC-10] [JC-43] [JC-44]
-func TestStreamWithThreeCopies(t *testing.T) {
+// A stream with three replicas takes messages from clients on every server, and continues when the server that leads
+// it ends: everything that was acknowledged is there, for its consumers too. [JC-10] [JC-43] [JC-44]
+func TestStreamWithThreeReplicas(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	cfg := jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, Replicas: 3, AllowDirect: true}
 	st, err := s.clients[1].CreateStream(ctx, cfg)
@@ -76,7 +74,7 @@ func TestStreamWithThreeCopies(t *testing.T) {
 		HAAssets int `json:"ha_assets"`
 	}
 	if harness.GetJSON(t, s.servers[0], "/jsz", &page); page.HAAssets != 2 {
-		t.Errorf("%d things with copies are on a server, want the list of streams and one of them", page.HAAssets)
+		t.Errorf("a server has %d Raft groups, want the meta group and one stream", page.HAAssets)
 	}
 	publish := func(from, to int) {
 		t.Helper()
@@ -135,7 +133,7 @@ func TestStreamWithThreeCopies(t *testing.T) {
 		t.Errorf("a message that was stored before is answered with %+v, %v", ack, err)
 	}
 	if got := consume(other, 3); !slices.Equal(got, []uint64{4, 5, 6}) {
-		t.Errorf("the consumer goes on with %d", got)
+		t.Errorf("the consumer continues with %d", got)
 	}
 
 	s.start(first)
@@ -168,19 +166,18 @@ func TestStreamWithThreeCopies(t *testing.T) {
 	}
 }
 
-// Two servers have a copy of one stream on disk, as those of an old cluster do: one serves it, and the
-// other keeps its copy as it is. When the stream gets copies again, that server has one that is
-// the same.
+// Two servers have the same stream on disk, as after an old cluster: one serves it, and the other leaves its files
+// untouched. When the stream is scaled up, that server gets an identical replica.
 func TestStreamThatTwoServersHave(t *testing.T) {
 	t.Parallel()
-	s := &sharedCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2), alone: true}
+	s := &jsCluster{t: t, servers: make([]harness.Server, 2), dirs: []string{t.TempDir(), t.TempDir()}, clients: make([]jetstream.JetStream, 2), conns: make([]*nats.Conn, 2), alone: true}
 	ctx := t.Context()
 	s.start(0)
 	if _, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}); err != nil {
 		t.Fatal(err)
 	}
 	for n := range 5 {
-		if n == 3 { // the first one's copy is two messages longer
+		if n == 3 { // the first one's replica is two messages longer
 			s.stop(0)
 			if err := os.CopyFS(s.dirs[1], os.DirFS(s.dirs[0])); err != nil {
 				t.Fatal(err)
@@ -215,14 +212,14 @@ func TestStreamThatTwoServersHave(t *testing.T) {
 		aside += len(found)
 	}
 	if aside != 1 {
-		t.Errorf("%d copies are kept aside", aside)
+		t.Errorf("%d replicas are quarantined", aside)
 	}
 }
 
-// Whoever waits for messages is told when another server leads: it asks again. [JC-40]
+// A waiting pull gets "Leadership Change" when the leader steps down. [JC-40]
 func TestPullThroughAStepDown(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 	if err == nil {
@@ -257,11 +254,11 @@ func TestPullThroughAStepDown(t *testing.T) {
 	}
 }
 
-// What was delivered just before a step-down, and not acknowledged, does not come again: the next
-// leader knows of it. [JC-40]
+// A message that was delivered just before a step-down and is still unacknowledged is not redelivered: the next leader
+// knows of the delivery. [JC-40]
 func TestDeliveriesBeforeAStepDown(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 	if err != nil {
@@ -296,8 +293,8 @@ func TestDeliveriesBeforeAStepDown(t *testing.T) {
 	}
 }
 
-// sequenceOf returns which message of its stream one is.
-func (s *sharedCluster) sequenceOf(m jetstream.Msg) uint64 {
+// sequenceOf returns the stream sequence of a message.
+func (s *jsCluster) sequenceOf(m jetstream.Msg) uint64 {
 	s.t.Helper()
 	meta, err := m.Metadata()
 	if err != nil {
@@ -306,11 +303,11 @@ func (s *sharedCluster) sequenceOf(m jetstream.Msg) uint64 {
 	return meta.Sequence.Stream
 }
 
-// A server that had begun the group of a new stream, and was killed before it could note that, goes on
-// with its copy: it neither waits to lead it nor refuses publishers.
-func TestCopyThatDoesNotKnowItsGroup(t *testing.T) {
+// A server is killed after bootstrapping the Raft group of a new stream but before recording that. It continues with
+// its replica, and neither waits to lead it nor refuses publishes.
+func TestReplicaThatDoesNotKnowItsGroup(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 	if err != nil {
@@ -321,14 +318,14 @@ func TestCopyThatDoesNotKnowItsGroup(t *testing.T) {
 	s.stop(maker)
 	meta := s.metaOf(maker, "S")
 	if meta.Group == "" {
-		t.Fatal("its folder names no group")
+		t.Fatal("its directory names no group")
 	}
 	meta.Group = ""
 	text, err := json.Marshal(&meta)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := metafile.Write(vfs.OS{}, s.folder(maker, "S"), layout.StreamFile, text); err != nil {
+	if err := metafile.Write(vfs.OS{}, s.streamDir(maker, "S"), layout.StreamFile, text); err != nil {
 		t.Fatal(err)
 	}
 	s.start(maker)
@@ -340,14 +337,14 @@ func TestCopyThatDoesNotKnowItsGroup(t *testing.T) {
 	}
 }
 
-func (s *sharedCluster) folder(server int, stream string) string {
+func (s *jsCluster) streamDir(server int, stream string) string {
 	return filepath.Join(s.dirs[server], "jetstream", "A", stream)
 }
 
 // metaOf returns what a server has on disk about a stream.
-func (s *sharedCluster) metaOf(server int, stream string) (meta layout.PlacedMeta) {
+func (s *jsCluster) metaOf(server int, stream string) (meta layout.PlacedMeta) {
 	s.t.Helper()
-	m, err := metafile.Read(vfs.OS{}, s.folder(server, stream), layout.StreamFile)
+	m, err := metafile.Read(vfs.OS{}, s.streamDir(server, stream), layout.StreamFile)
 	if err == nil {
 		err = json.Unmarshal(m.Data, &meta)
 	}
@@ -357,11 +354,10 @@ func (s *sharedCluster) metaOf(server int, stream string) (meta layout.PlacedMet
 	return meta
 }
 
-// Streams that are to have one copy again keep all their messages, and take more, whichever server has
-// them.
-func TestOneCopyIsLeft(t *testing.T) {
+// Streams that are scaled down to one replica keep all their messages and accept more, whichever server keeps them.
+func TestScaleDownToOneReplica(t *testing.T) {
 	t.Parallel()
-	s := startSharing(t, 3, 0)
+	s := startCluster(t, 3, 0)
 	ctx := t.Context()
 	for n := range 3 {
 		name := fmt.Sprint("S", n)
@@ -379,7 +375,7 @@ func TestOneCopyIsLeft(t *testing.T) {
 		if _, err := s.clients[0].UpdateStream(ctx, cfg); err != nil {
 			t.Fatal(err)
 		}
-		s.await("one copy of "+name, func() error {
+		s.await("one replica of "+name, func() error {
 			leader := s.leaderOf(name, 1)
 			if g := s.metaOf(leader, name).Group; g != "" {
 				return fmt.Errorf("it belongs to group %s", g)

@@ -16,18 +16,18 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// trio is a cluster with a stream that has a copy on each of its three servers.
+// trio is a cluster with a stream that has a replica on each of its three servers.
 type trio struct {
 	t       *testing.T
 	servers [3]harness.Server
 	configs [3]string
 	dirs    [3]string
 	routes  [3]*harness.Cable      // to each server
-	js      jetstream.JetStream    // of a client that goes wherever a server is
+	js      jetstream.JetStream    // of a client that reconnects to any server
 	near    [3]jetstream.JetStream // of clients that stay with their server
 	streams []string               // that create has made
 
-	acks  []uint64 // sequences of the messages, by number; the publisher's until it has ended
+	acks  []uint64 // sequences of the messages, by number; owned by the publisher until it has ended
 	acked atomic.Int64
 }
 
@@ -37,7 +37,7 @@ func startTrio(t *testing.T, syncInterval string) *trio {
 	x := &trio{t: t}
 	var clients, routes, cables [3]string
 	for i := range x.servers {
-		clients[i], routes[i] = fmt.Sprint("127.0.0.1:", harness.FreePort(t)), fmt.Sprint("127.0.0.1:", harness.FreePort(t))
+		clients[i], routes[i] = harness.FreeAddr(t), harness.FreeAddr(t)
 		x.routes[i] = harness.NewCable(t, routes[i])
 		cables[i] = x.routes[i].Addr()
 	}
@@ -47,8 +47,8 @@ func startTrio(t *testing.T, syncInterval string) *trio {
 			server_name: N%d
 			listen: %q
 			jetstream { store_dir: %q, sync_interval: %q }
-			cluster { name: C, listen: %q, advertise: %q, routes: ["nats://%s"] }
-			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, clients[i], x.dirs[i], syncInterval, routes[i], cables[i], strings.Join(cables[:], `", "nats://`))
+			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, clients[i], x.dirs[i], syncInterval) +
+			harness.Cluster{Listen: routes[i], Advertise: cables[i], Routes: cables[:]}.String()
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
 	x.js = x.connect(clients[:]...)
@@ -101,8 +101,8 @@ func (x *trio) begin() (stop func()) {
 	return stop
 }
 
-// publish publishes numbered messages, each until it is acknowledged by way of some server, and
-// returns when ctx is over.
+// publish publishes numbered messages until ctx is done. It retries each through the next server until it is
+// acknowledged.
 func (x *trio) publish(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; {
 		text := fmt.Sprint("text ", len(x.acks))
@@ -124,49 +124,49 @@ func (x *trio) progress(what string) {
 	harness.Until(x.t, "messages are stored "+what, func() bool { return x.acked.Load() >= want })
 }
 
-// whole waits until all servers have everything, and the same.
-func (x *trio) whole() {
+// awaitCurrent waits until all replicas of all streams are current, and checks that none was found to differ.
+func (x *trio) awaitCurrent() {
 	x.t.Helper()
 	defer func() {
 		for i, srv := range x.servers {
 			if _, line, found := strings.Cut(srv.Log(), "the local replica differs"); found {
-				x.t.Errorf("the copy of N%d differs%.300s", i+1, line)
+				x.t.Errorf("the replica of N%d differs%.300s", i+1, line)
 			}
 		}
 	}()
 	for _, name := range x.streams {
-		harness.Until(x.t, "all copies of "+name+" are there", func() bool { return x.isWhole(name) })
+		harness.Until(x.t, "all replicas of "+name+" are there", func() bool { return x.isCurrent(name) })
 	}
 }
 
-// isWhole reports whether a stream has a leader and two other copies that have everything.
-func (x *trio) isWhole(name string) bool {
+// isCurrent reports whether a stream has a leader and two current followers.
+func (x *trio) isCurrent(name string) bool {
 	ctx, cancel := context.WithTimeout(x.t.Context(), time.Second)
 	defer cancel()
 	s, err := x.js.Stream(ctx, name)
 	if err != nil {
 		return false
 	}
-	copies := s.CachedInfo().Cluster.Replicas
-	return len(copies) == 2 && copies[0].Current && copies[1].Current
+	replicas := s.CachedInfo().Cluster.Replicas
+	return len(replicas) == 2 && replicas[0].Current && replicas[1].Current
 }
 
-// A stream with three copies goes on while its servers are killed, one after the other: what was
-// acknowledged is there, in order, once. [JC-43] [JC-44] [JC-80]
-func TestCopiesOutliveKills(t *testing.T) {
+// An R3 stream stays available while its servers are killed one after the other, and keeps each acknowledged message
+// once and in order. [JC-43] [JC-44] [JC-80]
+func TestReplicasOutliveKills(t *testing.T) {
 	seed, _ := testutil.Seeds(1)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	x := startTrio(t, "2m") // a killed server has written what it has acknowledged
 	stop := x.begin()
 	for range max(*kills/4, 1) {
 		x.progress("by all servers")
-		x.whole()
+		x.awaitCurrent()
 		i := rng.IntN(len(x.servers))
 		harness.Kill(t, x.servers[i])
 		x.progress(fmt.Sprintf("without N%d (seed %d)", i+1, seed))
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
-	x.whole()
+	x.awaitCurrent()
 	stop()
 	x.audit()
 }
@@ -197,14 +197,14 @@ func (x *trio) audit() {
 	x.t.Logf("%d messages", len(x.acks))
 }
 
-// Clients on all servers create streams with three copies at the same time. Each server then leads some of
-// them and makes copies for the others, and none waits for another in a circle.
+// Clients on all servers create R3 streams at the same time. Each server leads some of them and creates replicas for
+// the others, without a deadlock.
 func TestStreamsAreCreatedAtOnce(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t, "always")
 	x.create(jetstream.StreamConfig{Name: "S", Replicas: 3})
 	harness.Parallel(t, 18, 6, func(i int) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		name := fmt.Sprint("S", i)
 		_, err := x.near[i%3].CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: 3})
@@ -215,22 +215,22 @@ func TestStreamsAreCreatedAtOnce(t *testing.T) {
 	})
 }
 
-// A stream has no message yet when the server that created it is killed. The copy there takes up the messages
-// that the others have stored when the server is back.
-func TestEmptyCopyOutlivesKill(t *testing.T) {
+// The server that bootstrapped a stream is killed while the stream is empty. When it returns, its replica catches up
+// with the others.
+func TestEmptyReplicaOutlivesKill(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t, "always")
 	s := x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
-	x.whole()
-	founder := int(s.CachedInfo().Cluster.Leader[1] - '1')
-	harness.Kill(t, x.servers[founder])
+	x.awaitCurrent()
+	creator := int(s.CachedInfo().Cluster.Leader[1] - '1')
+	harness.Kill(t, x.servers[creator])
 	stop := x.begin()
 	x.progress("without the server that created the stream")
-	x.servers[founder] = harness.StartBinary(t, x.configs[founder])
-	x.whole()
-	harness.Kill(t, x.servers[(founder+1)%3])
-	x.progress("with its copy")
+	x.servers[creator] = harness.StartBinary(t, x.configs[creator])
+	x.awaitCurrent()
+	harness.Kill(t, x.servers[(creator+1)%3])
+	x.progress("with its replica")
 	stop()
-	x.expectNoCopyFailed()
+	x.expectNoReplicaFailed()
 	x.audit()
 }

@@ -18,9 +18,8 @@ func messages(ctx context.Context, t *testing.T, js jetstream.JetStream, name st
 	return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(js.Stream(ctx, name)).Info(ctx)).State.Msgs
 }
 
-// A job leaves its queue when the worker has done it and the archive has a copy. The
-// server is stopped and killed between: nothing is missing or there twice, whether the
-// copy is a mirror or has a source. [J-27] [J-92] [J-93]
+// A job leaves its queue when the worker has done it and the archive has stored it. The server is stopped and killed
+// in between: nothing is lost or duplicated, whether the archive mirrors or sources the queue. [J-27] [J-92] [J-93]
 func TestQueueWithWorkerAndArchive(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		conf := withStreams(t)
@@ -41,7 +40,7 @@ func TestQueueWithWorkerAndArchive(t *testing.T) {
 		arrived := func() {
 			t.Helper()
 			for _, name := range []string{"ARCHIVE", "MIRROR"} {
-				copied(ctx, t, must[jetstream.Stream](t)(js.Stream(ctx, name)), "job", sent)
+				awaitSourced(ctx, t, must[jetstream.Stream](t)(js.Stream(ctx, name)), "job", sent)
 			}
 		}
 		send()
@@ -57,7 +56,7 @@ func TestQueueWithWorkerAndArchive(t *testing.T) {
 		worker := must[jetstream.Consumer](t)(js.Consumer(ctx, "JOBS", "worker"))
 		done := 0
 		for done < sent {
-			batch := must[jetstream.MessageBatch](t)(worker.Fetch(sent-done, jetstream.FetchMaxWait(patience)))
+			batch := must[jetstream.MessageBatch](t)(worker.Fetch(sent-done, jetstream.FetchMaxWait(timeout)))
 			for m := range batch.Messages() {
 				check(t, m.DoubleAck(ctx))
 				done++
@@ -68,8 +67,7 @@ func TestQueueWithWorkerAndArchive(t *testing.T) {
 	})
 }
 
-// An edge without its hub keeps what the hub has not got, over restarts of its own too.
-// [J-27] [J-93] [J-122]
+// An edge without its hub keeps the messages that the hub lacks, also across its own restarts. [J-27] [J-93] [J-122]
 func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hubConf := fmt.Sprintf("server_name: hub\njetstream { store_dir: %q, domain: hub }\nleafnodes { listen: \"127.0.0.1:%d\" }", t.TempDir(), harness.FreePort(t))
@@ -114,15 +112,15 @@ func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 		hub = start(t, hubConf)
 		ctx, js = open(t, hub)
 		for _, name := range both {
-			copied(ctx, t, must[jetstream.Stream](t)(js.Stream(ctx, "FROM_"+name)), name, sent)
+			awaitSourced(ctx, t, must[jetstream.Stream](t)(js.Stream(ctx, "FROM_"+name)), name, sent)
 		}
 	})
 }
 
-// What a copy has no room for waits in its origin, and lag shows it: for each limit with
-// discard new, for the size of a message, and for the storage of the account. It comes
-// when there is room. [J-25] [J-93] [J-123]
-func TestFullCopyWaits(t *testing.T) {
+// Messages for which a mirror or sourcing stream has no space wait in the origin, and show as lag: for each limit with
+// discard new, for the message size, and for the account's storage. They arrive when there is space. [J-25] [J-93]
+// [J-123]
+func TestSourcingWaitsForSpace(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+"\naccounts { A { jetstream { max_file: 2000, max_mem: 1MB }, users: [{user: a, password: a}] } }\nno_auth_user: a")
 		ctx, js := open(t, srv)
@@ -174,10 +172,9 @@ func TestFullCopyWaits(t *testing.T) {
 	})
 }
 
-// What is purged from a bucket is gone from its copies as well, and from reads that a
-// mirror answers for it, however it was removed. A copy that may not roll up keeps
-// everything. [J-28] [J-94] [J-97]
-func TestCopiesForgetWhatIsPurged(t *testing.T) {
+// A key that is purged from a bucket, in whatever way, is also gone from its mirrors and sourcing streams, and from
+// direct gets that a mirror serves. A stream that does not allow rollups keeps everything. [J-28] [J-94] [J-97]
+func TestPurgeReachesMirrorsAndSources(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
 		bucket := jetstream.StreamConfig{MaxMsgsPerSubject: 5, AllowRollup: true, AllowDirect: true, AllowMsgTTL: true}
@@ -209,7 +206,7 @@ func TestCopiesForgetWhatIsPurged(t *testing.T) {
 		harness.Until(t, "the archive has all", func() bool { return count(all) == 3 })
 		check(t, origin.Purge(ctx, jetstream.WithPurgeSubject("b.token")))
 		for range 50 {
-			m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.B.b.token", nil, patience))
+			m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.B.b.token", nil, timeout))
 			if !strings.HasPrefix(m.Header.Get("Status"), "404") {
 				t.Fatalf("what was purged is read from %s", m.Header.Get("Nats-Stream"))
 			}
@@ -217,9 +214,9 @@ func TestCopiesForgetWhatIsPurged(t *testing.T) {
 	})
 }
 
-// A consumer that people make for a copy stands beside a worker, keeps what is not
-// copied, and bears with whoever resets it. [J-106]
-func TestConsumerMadeForCopy(t *testing.T) {
+// A sourcing consumer that a user has created coexists with a worker, retains what has not been sourced, and tolerates
+// a reset. [J-106]
+func TestUserCreatedSourcingConsumer(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
 		nc := js.Conn()
@@ -245,7 +242,7 @@ func TestConsumerMadeForCopy(t *testing.T) {
 			harness.Request(t, nc, "$JS.API.CONSUMER.RESET.Q.copy", body)
 			send(20)
 		}
-		copied(ctx, t, sourced, "q", sent)
+		awaitSourced(ctx, t, sourced, "q", sent)
 		if n := messages(ctx, t, js, "Q"); n != uint64(sent) {
 			t.Errorf("the queue has %d jobs, want %d", n, sent)
 		}
