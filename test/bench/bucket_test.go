@@ -13,14 +13,9 @@ import (
 // BenchmarkReplicatedBucket reports the processor time that three servers take together for a direct get
 // and for a put, with 200 requests under way.
 func BenchmarkReplicatedBucket(b *testing.B) {
-	var servers [3]harness.Server
-	routes := ""
-	for i := range servers {
-		servers[i] = harness.StartBinary(b, fmt.Sprintf(`server_name: N%d
-			jetstream { store_dir: %q, cluster_size: 3, sync_interval: 2m }
-			cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, i, b.TempDir(), routes))
-		routes += fmt.Sprintf("\"nats://%s\"\n", servers[i].ClusterAddr())
-	}
+	servers := harness.Cluster{}.Start(b, harness.StartBinary, 3, func(i int) string {
+		return fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3, sync_interval: 2m }", i, b.TempDir())
+	})
 	writer := harness.Connect(b, servers[0])
 	js, err := writer.JetStream()
 	if err != nil {

@@ -73,13 +73,13 @@ func order() []byte {
 func BenchmarkCompressedRoute(b *testing.B) {
 	for _, mode := range []string{"off", "s2_auto", "s2_fast", "s2_better", "s2_best"} {
 		b.Run(mode, func(b *testing.B) {
-			config := func(name, routes string) string {
-				return fmt.Sprintf("server_name: %s\ncluster { name: C, listen: \"127.0.0.1:-1\", compression: %s, pool_size: 1, no_advertise: true, routes: [%s] }", name, mode, routes)
+			config := func(name string, routes ...string) string {
+				return "server_name: " + name + harness.Cluster{Routes: routes, Options: "pool_size: 1, no_advertise: true, compression: " + mode}.String()
 			}
-			near := harness.StartBinary(b, config("NEAR", ""))
+			near := harness.StartBinary(b, config("NEAR"))
 			harness.Needs(b, near, "2.10", "compression of routes")
 			w := newWire(b, near.ClusterAddr())
-			far := harness.StartBinary(b, config("FAR", "nats://"+w.Addr().String()))
+			far := harness.StartBinary(b, config("FAR", w.Addr().String()))
 			pub, sub := harness.Connect(b, near), harness.Connect(b, far)
 			c := count(b, sub, "orders", "")
 			harness.Reaches(b, pub, sub, "probe")

@@ -37,9 +37,7 @@ func needsCluster(t *testing.T, srv harness.Server) {
 
 // A clustered server without a route has nobody to tell about. [P-27]
 func TestClusterOfOne(t *testing.T) {
-	const config = `
-		server_name: lonely
-		cluster { name: C, listen: "127.0.0.1:-1" }`
+	config := "server_name: lonely" + harness.Cluster{}.String()
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
 		needsCluster(t, srv)
 		nc := harness.Connect(t, srv)
@@ -55,19 +53,18 @@ func TestClusterOfOne(t *testing.T) {
 // Clients learn of servers that join, and go there when theirs leaves. [P-27]
 func TestDiscoveredServers(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		const cluster = `
+		const config = `
 			server_name: %s
 			lame_duck_grace_period: "100ms"
-			lame_duck_duration: "30s"
-			cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`
-		one := start(t, fmt.Sprintf(cluster, "one", ""))
+			lame_duck_duration: "30s"`
+		one := start(t, fmt.Sprintf(config, "one")+harness.Cluster{}.String())
 		needsCluster(t, one)
 		discovered, back := make(chan struct{}, 10), make(chan struct{}, 1)
 		nc := harness.Connect(t, one, patient(
 			nats.DiscoveredServersHandler(func(*nats.Conn) { discovered <- struct{}{} }),
 			nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
 		sub := harness.Subscribe(t, nc, "a")
-		two := start(t, fmt.Sprintf(cluster, "two", `"nats://`+one.ClusterAddr()+`"`))
+		two := start(t, fmt.Sprintf(config, "two")+harness.Cluster{}.Join(one).String())
 		harness.Receive(t, "the client hears of the second server", discovered)
 		if known := nc.DiscoveredServers(); len(known) != 1 || known[0] != two.URL() {
 			t.Errorf("discovered %q, want %q", known, two.URL())

@@ -186,13 +186,11 @@ func TestClosedConnections(t *testing.T) {
 func TestVarzTellsOfPortsAndLinks(t *testing.T) {
 	cert, key := harness.NewAuthority(t).Issue(t, "server", "")
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		hub := start(t, fmt.Sprintf("server_name: HUB\ntls { cert_file: %q, key_file: %q }", cert, key)+`
+		hub := start(t, fmt.Sprintf("server_name: HUB\ntls { cert_file: %q, key_file: %q }", cert, key)+harness.Cluster{}.String()+`
 authorization { user: u, password: p }
-cluster { name: C, listen: "127.0.0.1:-1" }
 leafnodes { listen: "127.0.0.1:-1" }`)
-		member := start(t, fmt.Sprintf(`server_name: MEMBER
-cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats://%s"] }
-leafnodes { remotes: [ {url: "nats://u:secret@127.0.0.1:1"} ] }`, hub.ClusterAddr()))
+		member := start(t, harness.Cluster{}.Join(hub).String()+`server_name: MEMBER
+leafnodes { remotes: [ {url: "nats://u:secret@127.0.0.1:1"} ] }`)
 		type port struct {
 			AuthTimeout float64 `json:"auth_timeout"`
 			TLSTimeout  float64 `json:"tls_timeout"`

@@ -11,7 +11,7 @@ import (
 )
 
 // shop has a user who may do anything, and one who may not.
-const shop = `
+var shop = harness.Cluster{}.String() + `
 	server_name: S
 	accounts {
 		A {
@@ -24,7 +24,6 @@ const shop = `
 	}
 	system_account: SYS
 	leafnodes { listen: "127.0.0.1:-1" }
-	cluster { name: C, listen: "127.0.0.1:-1" }
 `
 
 // stories are how messages get lost, by the reason in the ledger.

@@ -31,10 +31,10 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 		}
 		return fmt.Sprintf("gateway { name: %s, %s, gateways: [{name: EAST, url: \"nats://127.0.0.1:%d\"}] }\n", name, listen, gatewayPort)
 	}
-	one := harness.StartEmbedded(t, "server_name: ONE\n"+accounts+gateway("EAST")+`cluster { name: EAST, listen: "127.0.0.1:-1" }
-		leafnodes { listen: "127.0.0.1:-1" }`)
-	two := harness.StartEmbedded(t, "server_name: TWO\n"+accounts+fmt.Sprintf(`cluster { name: EAST, listen: "127.0.0.1:-1", routes: ["nats://%s"] }
-		gateway { name: EAST, listen: "127.0.0.1:-1" }`, one.ClusterAddr()))
+	one := harness.StartEmbedded(t, "server_name: ONE\n"+accounts+gateway("EAST")+harness.Cluster{Name: "EAST"}.String()+
+		`leafnodes { listen: "127.0.0.1:-1" }`)
+	two := harness.StartEmbedded(t, "server_name: TWO\n"+accounts+harness.Cluster{Name: "EAST"}.Join(one).String()+
+		`gateway { name: EAST, listen: "127.0.0.1:-1" }`)
 	west := harness.StartEmbedded(t, "server_name: THREE\n"+accounts+gateway("WEST"))
 	edge := harness.StartEmbedded(t, "server_name: EDGE\n"+accounts+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s", account: A}] }`, one.LeafAddr()))
 

@@ -32,8 +32,9 @@ func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, 
 	remote := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://127.0.0.1:%d"}] }`, port)
 	switch kind {
 	case "route":
-		l.near = harness.StartEmbedded(t, nearConf+`cluster { name: C, listen: "127.0.0.1:-1", pool_size: -1 }`)
-		l.far = startFar(t, farConf+fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", pool_size: -1, routes: ["nats-route://%s"] }`, l.near.ClusterAddr()))
+		cluster := harness.Cluster{Options: "pool_size: -1"}
+		l.near = harness.StartEmbedded(t, nearConf+cluster.String())
+		l.far = startFar(t, farConf+cluster.Join(l.near).String())
 	case "gateway":
 		l.near = harness.StartEmbedded(t, nearConf+fmt.Sprintf(`gateway { name: N, listen: "127.0.0.1:%d" }`, port))
 		l.far = startFar(t, farConf+fmt.Sprintf(`gateway { name: F, listen: "127.0.0.1:-1", gateways: [{name: N, url: "nats://127.0.0.1:%d"}] }`, port))

@@ -24,16 +24,15 @@ const streamAccounts = `
 // startStreamServers starts a server with JetStream, or a cluster, and waits until it serves.
 func startStreamServers(t *testing.T, size int) (servers []harness.Server) {
 	t.Helper()
-	var routes []string
 	for i := range size {
-		shared, cluster := "", ""
+		clusterSize, cluster := "", ""
 		if size > 1 {
-			shared = fmt.Sprintf(", cluster_size: %d", size)
-			cluster = fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, strings.Join(routes, ","))
+			clusterSize = fmt.Sprintf(", cluster_size: %d", size)
+			cluster = harness.Cluster{}.Join(servers...).String()
 		}
 		srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: N%d\njetstream { store_dir: %q, sync_interval: 1m, max_file: 1GB, max_mem: 256MB%s }\n%s\n%s",
-			i, t.TempDir(), shared, cluster, streamAccounts))
-		servers, routes = append(servers, srv), append(routes, fmt.Sprintf("%q", "nats-route://"+srv.ClusterAddr()))
+			i, t.TempDir(), clusterSize, cluster, streamAccounts))
+		servers = append(servers, srv)
 	}
 	for _, srv := range servers {
 		harness.Until(t, "healthy servers", func() bool {

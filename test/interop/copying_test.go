@@ -3,30 +3,14 @@ package interop
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
-
-// seeds returns which seeds are run: MIDGE_COPY_SEEDS many from MIDGE_COPY_SEED on.
-func seeds(t *testing.T, many uint64) (from, to uint64) {
-	t.Helper()
-	for name, v := range map[string]*uint64{"MIDGE_COPY_SEED": &from, "MIDGE_COPY_SEEDS": &many} {
-		if text := os.Getenv(name); text != "" {
-			n, err := strconv.ParseUint(text, 10, 64)
-			if err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
-			*v = n
-		}
-	}
-	return from, from + many
-}
 
 // A hub copies a stream of its leafnode, and one of them is a nats-server. Links die,
 // servers are stopped and killed: in the end the copy has every message that was
@@ -34,12 +18,12 @@ func seeds(t *testing.T, many uint64) (from, to uint64) {
 // keep. An old nats-server has no consumers that wait for a copy, so with it only streams
 // that keep their messages are copied. [J-27] [J-92] [J-93] [L-23]
 func TestCopiesSurviveCuts(t *testing.T) {
-	from, to := seeds(t, 4)
+	from, to := testutil.Seeds(4)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			p := newPair(t, seed)
-			t.Logf("MIDGE_COPY_SEED=%d MIDGE_COPY_SEEDS=1 runs it alone: %s", seed, p)
+			t.Logf("MIDGE_SEED=%d runs it alone: %s", seed, p)
 			p.start()
 			for range 15 {
 				p.step()

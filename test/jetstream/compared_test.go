@@ -30,14 +30,14 @@ func TestReplicaThatDiffers(t *testing.T) {
 	leader := s.leaderOf("S", 3)
 	altered, other := (leader+1)%3, (leader+2)%3
 	s.stop(altered)
-	folder := s.streamDir(altered, "S")
-	copied, err := file.Open(file.Options{FS: vfs.OS{}, Dir: filepath.Join(folder, layout.MsgsDir), Replicated: true, Sync: file.SyncInterval})
+	dir := s.streamDir(altered, "S")
+	replica, err := file.Open(file.Options{FS: vfs.OS{}, Dir: filepath.Join(dir, layout.MsgsDir), Replicated: true, Sync: file.SyncInterval})
 	if err != nil {
 		t.Fatal(err)
 	}
-	applied := copied.State().Applied
-	if _, err = copied.Remove(7, false); err == nil {
-		err = errors.Join(copied.Commit(applied), copied.Close())
+	applied := replica.State().Applied
+	if _, err = replica.Remove(7, false); err == nil {
+		err = errors.Join(replica.Commit(applied), replica.Close())
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -58,8 +58,8 @@ func TestReplicaThatDiffers(t *testing.T) {
 		})
 	}
 	lead(other)
-	s.await("the altered replica is put aside", func() error {
-		kept, err := filepath.Glob(folder + "*")
+	s.await("the altered replica is quarantined", func() error {
+		kept, err := filepath.Glob(dir + "*")
 		if err == nil && len(kept) != 2 {
 			err = fmt.Errorf("there are %v", kept)
 		}

@@ -46,7 +46,7 @@ func TestSourcingByDurableConsumers(t *testing.T) {
 		awaitSourced(ctx, t, mirror, "o", sent)
 		awaitSourced(ctx, t, sourced, "o", sent)
 		empty := func() bool { return must[*jetstream.StreamInfo](t)(origin.Info(ctx)).State.Msgs == 0 }
-		harness.Until(t, "the origin lets go of what is copied", empty)
+		harness.Until(t, "the origin removes what is sourced", empty)
 
 		config.Sources = nil
 		config.Subjects = []string{"elsewhere"}
@@ -54,7 +54,7 @@ func TestSourcingByDurableConsumers(t *testing.T) {
 		publishes(20)
 		awaitSourced(ctx, t, mirror, "o", sent)
 		if n := must[*jetstream.StreamInfo](t)(origin.Info(ctx)).State.Msgs; n != 20 {
-			t.Errorf("%d messages are kept for the copy that is away, want 20", n)
+			t.Errorf("%d messages are kept for the sourcing stream that is away, want 20", n)
 		}
 		config.Sources = []*jetstream.StreamSource{sourcing}
 		must[jetstream.Stream](t)(js.UpdateStream(ctx, config))
@@ -71,11 +71,11 @@ func TestSourceReportsUnsuitableConsumer(t *testing.T) {
 		must[jetstream.PushConsumer](t)(js.CreatePushConsumer(ctx, "ORIGIN", jetstream.ConsumerConfig{
 			Durable: "C", DeliverSubject: "deliver", AckPolicy: jetstream.AckExplicitPolicy,
 		}))
-		copying := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{
+		archive := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{
 			{Name: "ORIGIN", Consumer: &jetstream.StreamConsumerSource{Name: "C", DeliverSubject: "deliver"}},
 		}}))
-		harness.Until(t, "the info says why nothing is copied", func() bool {
-			err := must[*jetstream.StreamInfo](t)(copying.Info(ctx)).Sources[0].Error
+		harness.Until(t, "the info says why nothing is sourced", func() bool {
+			err := must[*jetstream.StreamInfo](t)(archive.Info(ctx)).Sources[0].Error
 			return err != nil && err.ErrorCode == 10217
 		})
 	})

@@ -31,16 +31,14 @@ func health(t *testing.T, s *server.Server, query string) (code int, text string
 // them, they become one system, and each has the streams of both.
 func TestSystemsMeet(t *testing.T) {
 	t.Parallel()
-	config := func(more string) string {
-		return fmt.Sprintf("jetstream { store_dir: %q }\ncluster { name: C, listen: \"127.0.0.1:-1\"%s }", t.TempDir(), more)
-	}
-	a, b := node(t, "A", config("")), node(t, "B", config(""))
+	config := func() string { return withStreams(t) + harness.Cluster{}.String() }
+	a, b := node(t, "A", config()), node(t, "B", config())
 	for _, s := range []*server.Server{a, b} {
 		_, js := client(t, s, "")
 		must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: s.Name(), Subjects: []string{"s." + s.Name()}}))
 		publish(t.Context(), t, js, "s."+s.Name(), "kept")
 	}
-	node(t, "M", fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: [ "nats://%s", "nats://%s" ] }`, a.ClusterAddr(), b.ClusterAddr()))
+	node(t, "M", harness.Cluster{Routes: []string{a.ClusterAddr().String(), b.ClusterAddr().String()}}.String())
 	for _, s := range []*server.Server{a, b} {
 		_, js := client(t, s, "")
 		for _, name := range []string{"A", "B"} {
@@ -59,17 +57,16 @@ func TestSystemsMeet(t *testing.T) {
 // A nats-server never stands by for another server, so midge warns about it.
 func TestLeadsBesideNATS(t *testing.T) {
 	t.Parallel()
-	config := func(name, routes string) string {
+	config := func(name string, routes ...string) string {
 		return fmt.Sprintf(`
 			server_name: %s
 			http: "127.0.0.1:-1"
-			jetstream { store_dir: %q }
-			cluster { name: C, listen: "127.0.0.1:-1", routes: [ %s ] }%s`, name, t.TempDir(), routes, accounts)
+			jetstream { store_dir: %q }`, name, t.TempDir()) + harness.Cluster{Routes: routes}.String() + accounts
 	}
-	first := node(t, "FIRST", config("FIRST", ""))
+	first := node(t, "FIRST", config("FIRST"))
 	_, js := client(t, first, "")
 	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
-	harness.StartPeer(t, harness.OldNATS, config("NATS", fmt.Sprintf("%q", "nats://"+first.ClusterAddr().String())))
+	harness.StartPeer(t, harness.OldNATS, config("NATS", first.ClusterAddr().String()))
 	harness.Until(t, "the first server complains", func() bool {
 		code, text := health(t, first, "")
 		return code == http.StatusServiceUnavailable && strings.Contains(text, `on at server "NATS" as well`)

@@ -31,14 +31,14 @@ func checkLeafCluster(t *testing.T, edgeDomain string) {
 	start := func(name string, size int, leafnodes string) (servers []harness.Server) {
 		var routes []string
 		for range size {
-			routes = append(routes, fmt.Sprint("127.0.0.1:", harness.FreePort(t)))
+			routes = append(routes, harness.FreeAddr(t))
 		}
 		for i, listen := range routes {
 			servers = append(servers, harness.StartEmbedded(t, fmt.Sprintf(`
-				server_name: %[1]s%d
-				jetstream { store_dir: %q, domain: %[7]s }
-				cluster { name: %[1]s, listen: %[4]q, routes: ["nats://%s"] }
-				leafnodes { %[6]s }`+accounts, name, i, t.TempDir(), listen, strings.Join(routes, `", "nats://`), leafnodes, domains[name])))
+				server_name: %s%d
+				jetstream { store_dir: %q, domain: %s }
+				leafnodes { %s }`, name, i, t.TempDir(), domains[name], leafnodes)+
+				accounts+harness.Cluster{Name: name, Listen: listen, Routes: routes}.String()))
 		}
 		return servers
 	}

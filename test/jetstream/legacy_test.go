@@ -308,7 +308,7 @@ func TestLegacyCreatesWithSources(t *testing.T) {
 			Name: "COPY", Sources: []*nats.StreamSource{{Name: "ORIGIN", SubjectTransforms: maps}},
 		}))
 		if len(info.Sources) != 1 || !slices.Equal(info.Sources[0].SubjectTransforms, maps) {
-			t.Errorf("the stream is said to replica from %+v", info.Sources)
+			t.Errorf("the stream reports the sources %+v", info.Sources)
 		}
 		info = must[*nats.StreamInfo](t)(js.AddStream(&nats.StreamConfig{Name: "MIRROR", Mirror: &nats.StreamSource{Name: "ORIGIN"}}))
 		if info.Mirror == nil || info.Mirror.Name != "ORIGIN" {

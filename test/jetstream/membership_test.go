@@ -28,8 +28,8 @@ func TestServersRemovedBeforeTheyStop(t *testing.T) {
 	s := startCluster(t, 5, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
 	first := indexOf(s.readJsz(0).Meta.Leader)
-	holders := s.awaitPeers("S", 3)
-	second := indexOf(holders[slices.IndexFunc(holders, func(name string) bool { return indexOf(name) != first })])
+	peers := s.awaitPeers("S", 3)
+	second := indexOf(peers[slices.IndexFunc(peers, func(name string) bool { return indexOf(name) != first })])
 	var names []string
 	for _, i := range []int{first, second} {
 		s.expectCode(s.system(i), "SERVER.REMOVE", peerRequest(i), 0)
@@ -147,7 +147,7 @@ func TestUsageOfARemovedServer(t *testing.T) {
 	s.awaitPeers("S", 3, gone)
 	s.awaitLimit("S", 600<<10) // the new replica is counted
 	_, js := s.client()
-	s.await("room for a small message", func() error {
+	s.await("space for a small message", func() error {
 		_, err := js.Publish(t.Context(), "S", nil)
 		return err
 	})
@@ -166,7 +166,7 @@ func TestUsageOfARestartedServer(t *testing.T) {
 	s.stop(indexOf(full))
 	s.start(indexOf(full))
 	s.awaitPeers("FULL", 1)
-	s.await("room for the message", func() error {
+	s.await("space for the message", func() error {
 		_, err := s.clients[0].Publish(t.Context(), "S", make([]byte, 500<<10))
 		return err
 	})
@@ -258,12 +258,12 @@ func TestNameUsedAgainAfterTwoDisksWereLost(t *testing.T) {
 	s.expectCode(s.conns[0], "STREAM.CREATE.S", `{"name":"S"}`, 0)
 	s.start(2)
 	s.awaitMetaSize(3)
-	var aside []string
-	harness.Within(t, 30*time.Second, "the former replica is kept aside", func() bool {
-		aside = must[[]string](t)(filepath.Glob(filepath.Join(s.streamDir(2, "S.aside-*"), "*", "*.seg")))
-		return len(aside) > 0
+	var quarantined []string
+	harness.Within(t, 30*time.Second, "the former replica is quarantined", func() bool {
+		quarantined = must[[]string](t)(filepath.Glob(filepath.Join(s.streamDir(2, "S.aside-*"), "*", "*.seg")))
+		return len(quarantined) > 0
 	})
-	if n := bytes.Count(must[[]byte](t)(os.ReadFile(aside[0])), []byte("text of S")); n != fillCount {
+	if n := bytes.Count(must[[]byte](t)(os.ReadFile(quarantined[0])), []byte("text of S")); n != fillCount {
 		t.Errorf("N3 has kept %d messages of the former stream, want %d", n, fillCount)
 	}
 	for i := range s.servers {

@@ -20,15 +20,15 @@ import (
 const fillCount = 5
 
 // fill makes a stream with messages, and returns the server that leads it when all replicas have them.
-func (s *jsCluster) fill(js jetstream.JetStream, name string, copies int) (leader int) {
+func (s *jsCluster) fill(js jetstream.JetStream, name string, replicas int) (leader int) {
 	s.t.Helper()
-	_, err := js.CreateStream(s.t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: copies})
+	_, err := js.CreateStream(s.t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: replicas})
 	check(s.t, err)
 	for range fillCount {
 		_, err := js.Publish(s.t.Context(), name, []byte("text of "+name))
 		check(s.t, err)
 	}
-	return s.leaderOf(name, copies)
+	return s.leaderOf(name, replicas)
 }
 
 // describe asks for a stream, and does not wait long for a server that has just ended.
@@ -88,7 +88,7 @@ func (s *jsCluster) damageMeta(server int) {
 		check(s.t, os.WriteFile(file, bytes.ReplaceAll(data, []byte(`"members"`), []byte(`"lembers"`)), 0o600))
 	}
 	if damaged == 0 {
-		s.t.Fatalf("the list of N%d has no streams", server+1)
+		s.t.Fatalf("the meta group on N%d has no streams", server+1)
 	}
 }
 
@@ -234,7 +234,7 @@ func (s *jsCluster) awaitMetaSize(n int) {
 		if js == nil {
 			continue
 		}
-		s.await("all servers keep the list", func() error {
+		s.await("all servers are in the meta group", func() error {
 			if list := s.describeMeta(i); list.Size != n {
 				return fmt.Errorf("N%d knows of %d", i+1, list.Size)
 			}

@@ -316,7 +316,7 @@ func TestLameDuckTransfersLeadership(t *testing.T) {
 	s.servers[indexOf(duck)].LameDuck(t)
 	var elected struct{ Leader, Cluster string }
 	if err := json.Unmarshal(harness.Next(t, elections).Data, &elected); err != nil || elected.Leader == page.Meta.Peer || elected.Cluster != "C" {
-		t.Errorf("after %s the list is led by %+v: %v", page.Meta.Peer, elected, err)
+		t.Errorf("after %s the meta group is led by %+v: %v", page.Meta.Peer, elected, err)
 	}
 	harness.Until(t, duck+" is an offline follower", func() bool {
 		c := s.call(s.conns[other], "STREAM.INFO.S", "").Cluster

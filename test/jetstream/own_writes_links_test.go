@@ -147,14 +147,12 @@ func TestBucketAmongOtherVersions(t *testing.T) {
 		return harness.StartReleased(t, harness.LastRelease, config)
 	}
 	var servers []harness.Server
-	routes := ""
 	for i, start := range []harness.Starter{harness.StartEmbedded, harness.StartEmbedded, released, startCurrent} {
-		config := fmt.Sprintf(`server_name: N%d, cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, i+1, routes)
+		config := fmt.Sprint("server_name: N", i+1, harness.Cluster{}.Join(servers...))
 		if i < 3 {
 			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 3 }", t.TempDir())
 		}
 		servers = append(servers, start(t, config+cabledAccounts))
-		routes += fmt.Sprintf("\"nats://%s\"\n", servers[i].ClusterAddr())
 	}
 	js := connectAsA(t, servers[0])
 	retry(t, "the bucket is created", func(ctx context.Context) error {

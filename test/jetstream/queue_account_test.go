@@ -75,18 +75,18 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 					want = append(want, fmt.Sprint(i))
 				}
 				var got []string
-				harness.Until(t, name+" is copied", func() bool {
+				harness.Until(t, name+" is sourced", func() bool {
 					got = texts(ctx, t, must[jetstream.Stream](t)(far.Stream(ctx, config.Name)))
 					return len(got) >= len(want)
 				})
 				if !slices.Equal(got, want) {
-					t.Errorf("the copy of %s has %q, want %q", name, got, want)
+					t.Errorf("the sourcing stream of %s has %q, want %q", name, got, want)
 				}
-				harness.Until(t, name+" keeps only what nobody copies", func() bool { return messages(ctx, t, near, name) == left })
+				harness.Until(t, name+" keeps only what nobody sources", func() bool { return messages(ctx, t, near, name) == left })
 			}
 			if kind == jetstream.InterestPolicy {
 				first, left = 5, 0 // nobody wanted those before
-				harness.Until(t, "the copy reads", func() bool {
+				harness.Until(t, "the source reads", func() bool {
 					return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
 				})
 			}
@@ -108,7 +108,7 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 			}
 			config.Sources = from
 			must[jetstream.Stream](t)(far.UpdateStream(ctx, config))
-			harness.Until(t, "the copy reads again", func() bool {
+			harness.Until(t, "the source reads again", func() bool {
 				return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
 			})
 			send(5)

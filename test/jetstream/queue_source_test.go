@@ -127,14 +127,14 @@ func TestSourcingWaitsForSpace(t *testing.T) {
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{
 			Name: "QUEUE", Subjects: []string{"q.*"}, Retention: jetstream.InterestPolicy, Storage: jetstream.MemoryStorage,
 		}))
-		room := map[string]jetstream.StreamConfig{
+		limited := map[string]jetstream.StreamConfig{
 			"MESSAGES": {MaxMsgs: 2, Discard: jetstream.DiscardNew},
 			"BYTES":    {MaxBytes: 700, Discard: jetstream.DiscardNew},
 			"SUBJECTS": {MaxMsgsPerSubject: 2, Discard: jetstream.DiscardNew, DiscardNewPerSubject: true},
 			"SIZE":     {MaxMsgSize: 100},
 			"ACCOUNT":  {Storage: jetstream.FileStorage},
 		}
-		for name, cfg := range room {
+		for name, cfg := range limited {
 			cfg.Name, cfg.Sources = name, []*jetstream.StreamSource{{Name: "QUEUE"}}
 			if name != "ACCOUNT" {
 				cfg.Storage = jetstream.MemoryStorage
@@ -144,12 +144,12 @@ func TestSourcingWaitsForSpace(t *testing.T) {
 		info := func(name string) *jetstream.StreamInfo {
 			return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(js.Stream(ctx, name)).Info(ctx))
 		}
-		harness.Until(t, "all listen", func() bool { return info("QUEUE").State.Consumers == len(room) })
+		harness.Until(t, "all listen", func() bool { return info("QUEUE").State.Consumers == len(limited) })
 		const sent = 10
 		for i := range sent {
 			must[*jetstream.PubAck](t)(js.Publish(ctx, "q.a", fmt.Append(nil, i, strings.Repeat("x", 200*min(i, 1)))))
 		}
-		for name := range room {
+		for name := range limited {
 			harness.Until(t, name+" has what it takes, and lags by the rest", func() bool {
 				i := info(name)
 				return i.State.Msgs > 0 && i.State.Msgs < sent && i.Sources[0].Lag == sent-i.State.Msgs
@@ -158,7 +158,7 @@ func TestSourcingWaitsForSpace(t *testing.T) {
 		if n := info("QUEUE").State.Msgs; n < sent-1 {
 			t.Errorf("the origin has %d messages of %d that wait", n, sent)
 		}
-		for name, cfg := range room {
+		for name, cfg := range limited {
 			cfg.Name, cfg.Sources = name, []*jetstream.StreamSource{{Name: "QUEUE"}}
 			cfg.MaxMsgSize, cfg.Storage = 0, info(name).Config.Storage
 			must[jetstream.Stream](t)(js.UpdateStream(ctx, cfg))
@@ -186,7 +186,7 @@ func TestPurgeReachesMirrorsAndSources(t *testing.T) {
 		}
 		from := &jetstream.StreamSource{Name: "B"}
 		origin := create("B", func(c *jetstream.StreamConfig) { c.Subjects = []string{"b.>"} })
-		copies := []jetstream.Stream{
+		downstream := []jetstream.Stream{
 			create("M", func(c *jetstream.StreamConfig) { c.Mirror, c.MirrorDirect = from, true }),
 			create("S", func(c *jetstream.StreamConfig) { c.Sources = []*jetstream.StreamSource{from} }),
 		}
@@ -200,7 +200,7 @@ func TestPurgeReachesMirrorsAndSources(t *testing.T) {
 		harness.Until(t, "the archive has what will be purged", func() bool { return count(all) == 2 })
 		purge := &nats.Msg{Subject: "b.password", Header: nats.Header{"KV-Operation": {"PURGE"}, "Nats-Rollup": {"sub"}, "Nats-TTL": {"1s"}}}
 		must[*jetstream.PubAck](t)(js.PublishMsg(ctx, purge))
-		for _, s := range append(copies, origin) {
+		for _, s := range append(downstream, origin) {
 			harness.Until(t, "only the other key is left in "+s.CachedInfo().Config.Name, func() bool { return count(s) == 1 })
 		}
 		harness.Until(t, "the archive has all", func() bool { return count(all) == 3 })

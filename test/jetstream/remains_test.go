@@ -97,12 +97,12 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 }
 
 // quarantineCopy replicas a stream's directory into quarantine, where the server puts a replica that it cannot use.
-func quarantineCopy(t *testing.T, from, to string) (aside string) {
+func quarantineCopy(t *testing.T, from, to string) (dir string) {
 	t.Helper()
 	check(t, os.CopyFS(to+"-", os.DirFS(from)))
-	aside = must[string](t)(layout.Quarantine(vfs.OS{}, to+"-"))
-	named := to + strings.TrimPrefix(aside, to+"-")
-	check(t, os.Rename(aside, named))
+	dir = must[string](t)(layout.Quarantine(vfs.OS{}, to+"-"))
+	named := to + strings.TrimPrefix(dir, to+"-")
+	check(t, os.Rename(dir, named))
 	return named
 }
 

@@ -26,15 +26,15 @@ func TestRemovedReplicasLeaveTheStreamWhole(t *testing.T) {
 	s := startCluster(t, 4, 0)
 	s.awaitMetaSize(4)
 	js := s.clients[0]
-	for _, copies := range []int{1, 3} {
-		name := fmt.Sprint("S", copies)
-		s.fill(js, name, copies)
+	for _, replicas := range []int{1, 3} {
+		name := fmt.Sprint("S", replicas)
+		s.fill(js, name, replicas)
 		for _, server := range s.findReplicas(js, name) {
 			if code := askToRemove(t, s.conns[0], "$JS.API.STREAM.PEER.REMOVE."+name, server); code != 0 {
 				t.Fatalf("taking %s off N%d is refused with %d", name, server+1, code)
 			}
 			s.await(name+" has moved", func() error {
-				if now := s.findReplicas(js, name); len(now) != copies || slices.Contains(now, server) {
+				if now := s.findReplicas(js, name); len(now) != replicas || slices.Contains(now, server) {
 					return fmt.Errorf("it is on %d", now)
 				}
 				return nil
@@ -82,7 +82,7 @@ func TestStreamOfARemovedServerComesBackWhole(t *testing.T) {
 	if code := askToRemove(t, system, "$JS.API.SERVER.REMOVE", away); code != 0 {
 		t.Fatalf("removing the server is refused with %d", code)
 	}
-	s.await("two servers keep the list", func() error {
+	s.await("two servers are in the meta group", func() error {
 		if list := s.describeMeta(here); list.Size != 2 {
 			return fmt.Errorf("%d do", list.Size)
 		}

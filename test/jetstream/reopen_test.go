@@ -18,15 +18,15 @@ func TestMirrorOfARenamedServer(t *testing.T) {
 	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
 	s.create(jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}, 0)
-	holder := indexOf(s.awaitPeers("M", 1)[0])
-	s.stop(holder)
+	peer := indexOf(s.awaitPeers("M", 1)[0])
+	s.stop(peer)
 	s.await("a message while the mirror is away", func() error {
-		_, err := s.clients[(holder+1)%3].Publish(t.Context(), "S", []byte("2"), jetstream.WithMsgID("2"))
+		_, err := s.clients[(peer+1)%3].Publish(t.Context(), "S", []byte("2"), jetstream.WithMsgID("2"))
 		return err
 	})
-	s.startAs(holder, "renamed")
+	s.startAs(peer, "renamed")
 	s.await("the mirror has it", func() error {
-		info, err := s.describe(s.clients[holder], "M")
+		info, err := s.describe(s.clients[peer], "M")
 		if err == nil && info.State.Msgs != 2 {
 			err = fmt.Errorf("it has %d messages", info.State.Msgs)
 		}

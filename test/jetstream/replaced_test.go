@@ -27,18 +27,15 @@ type replacedCluster struct {
 
 func newReplacedCluster(t *testing.T) *replacedCluster {
 	c := &replacedCluster{t: t, servers: make([]harness.Server, 3)}
-	var ports []int
-	routes := ""
+	var routes []string
 	for range c.servers {
-		ports = append(ports, harness.FreePort(t))
-		routes += fmt.Sprintf("nats-route://127.0.0.1:%d ", ports[len(ports)-1])
+		routes = append(routes, harness.FreeAddr(t))
 	}
-	for i, port := range ports {
+	for i, listen := range routes {
 		c.dirs = append(c.dirs, t.TempDir())
 		c.configs = append(c.configs, fmt.Sprintf(`
 			server_name: N%d
-			jetstream { store_dir: %q }
-			cluster { name: C, listen: "127.0.0.1:%d", routes: [%s] }`, i+1, c.dirs[i], port, strings.Join(strings.Fields(routes), ", ")))
+			jetstream { store_dir: %q }`, i+1, c.dirs[i])+harness.Cluster{Listen: listen, Routes: routes}.String())
 	}
 	return c
 }
@@ -165,7 +162,7 @@ func (c *replacedCluster) awaitCurrent(js jetstream.JetStream, name string) (lea
 			c.t.Logf("%s: %v", name, last)
 		}
 	}()
-	harness.Within(c.t, time.Minute, name+" has three copies", func() bool {
+	harness.Within(c.t, time.Minute, name+" has three replicas", func() bool {
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		defer cancel()
 		s, err := js.Stream(ctx, name)

@@ -20,7 +20,7 @@ import (
 )
 
 // leaderOf waits until a stream has so many current replicas, and returns the index of its leader.
-func (s *jsCluster) leaderOf(name string, copies int) (leader int) {
+func (s *jsCluster) leaderOf(name string, replicas int) (leader int) {
 	s.t.Helper()
 	s.await("a leader of "+name, func() error {
 		for _, js := range s.clients {
@@ -38,7 +38,7 @@ func (s *jsCluster) leaderOf(name string, copies int) (leader int) {
 					current++
 				}
 			}
-			if c.Leader == "" || current != copies {
+			if c.Leader == "" || current != replicas {
 				return fmt.Errorf("it is on %+v", c)
 			}
 			leader = int(c.Leader[1] - '1')
@@ -206,13 +206,13 @@ func TestStreamThatTwoServersHave(t *testing.T) {
 	if ack, err := s.clients[1].Publish(ctx, "s", []byte("more")); err != nil || ack.Sequence != before+1 {
 		t.Errorf("behind %d messages: %+v, %v", before, ack, err)
 	}
-	aside := 0
+	quarantined := 0
 	for _, dir := range s.dirs {
 		found, _ := filepath.Glob(filepath.Join(dir, "jetstream", "A", "S.aside-*"))
-		aside += len(found)
+		quarantined += len(found)
 	}
-	if aside != 1 {
-		t.Errorf("%d replicas are quarantined", aside)
+	if quarantined != 1 {
+		t.Errorf("%d replicas are quarantined", quarantined)
 	}
 }
 

@@ -52,10 +52,10 @@ func (s *jsCluster) client() (*nats.Conn, jetstream.JetStream) {
 
 // awaitPeers waits until a stream has exactly so many current replicas, none of them on the servers in not, and
 // returns their servers, the leader first.
-func (s *jsCluster) awaitPeers(name string, copies int, not ...string) (servers []string) {
+func (s *jsCluster) awaitPeers(name string, replicas int, not ...string) (servers []string) {
 	s.t.Helper()
 	nc, _ := s.client()
-	s.await(fmt.Sprint(copies, " copies of ", name), func() error {
+	s.await(fmt.Sprint(replicas, " replicas of ", name), func() error {
 		var a apiResponse
 		m, err := nc.Request(api.Prefix+"STREAM.INFO."+name, nil, 500*time.Millisecond)
 		if err == nil {
@@ -72,7 +72,7 @@ func (s *jsCluster) awaitPeers(name string, copies int, not ...string) (servers 
 			}
 		}
 		unwanted := slices.ContainsFunc(servers, func(x string) bool { return x == "" || slices.Contains(not, x) })
-		if unwanted || len(servers) != copies || len(c.Replicas) != copies-1 || c.Desired != nil || copies == 1 && c.Group != "" {
+		if unwanted || len(servers) != replicas || len(c.Replicas) != replicas-1 || c.Desired != nil || replicas == 1 && c.Group != "" {
 			return errors.New(string(m.Data))
 		}
 		return nil
@@ -99,14 +99,14 @@ func (s *jsCluster) create(config jetstream.StreamConfig, messages int) jetstrea
 }
 
 // scale gives a stream another number of replicas, and returns their servers when that is done.
-func (s *jsCluster) scale(config jetstream.StreamConfig, copies int) []string {
+func (s *jsCluster) scale(config jetstream.StreamConfig, replicas int) []string {
 	s.t.Helper()
-	config.Replicas = copies
+	config.Replicas = replicas
 	_, js := s.client()
 	if _, err := js.UpdateStream(s.t.Context(), config); err != nil {
-		s.t.Fatalf("%d replicas of %s: %v", copies, config.Name, err)
+		s.t.Fatalf("%d replicas of %s: %v", replicas, config.Name, err)
 	}
-	return s.awaitPeers(config.Name, copies)
+	return s.awaitPeers(config.Name, replicas)
 }
 
 // takeNext has a consumer deliver its next message, which must have a sequence, and acknowledges it.

@@ -79,7 +79,7 @@ func TestMirrorWithOtherSubjectsIsNotAsked(t *testing.T) {
 		mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{
 			Name: "ORIGIN", SubjectTransforms: []jetstream.SubjectTransformConfig{{Source: "o.*", Destination: "m.{{wildcard(1)}}"}},
 		}}))
-		harness.Until(t, "it is copied", func() bool { return must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).State.Msgs == 1 })
+		harness.Until(t, "it is mirrored", func() bool { return must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).State.Msgs == 1 })
 		for range 50 {
 			if m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o.1", nil, timeout)); m.Header.Get("Nats-Stream") != "ORIGIN" {
 				t.Fatalf("answered %v", m.Header)

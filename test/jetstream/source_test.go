@@ -246,7 +246,7 @@ func TestSourcedMessagesAreTransformed(t *testing.T) {
 		k.hear(t, "to.1 stream_create", "to.2 stream_create")
 		k.say(t, "o.1", "")
 		k.hear(t, "to.1 stored 1")
-		harness.Until(t, "the copy is there under its own subject", func() bool {
+		harness.Until(t, "the sourced message is there under its own subject", func() bool {
 			var got struct {
 				Message struct{ Subject string }
 			}
@@ -276,7 +276,7 @@ func TestOriginIsReplaced(t *testing.T) {
 		awaitSourced(ctx, t, mirror, "o", 5)
 		check(t, js.DeleteStream(ctx, "O"))
 		fill(3)
-		harness.Until(t, "the new messages are copied", func() bool { return must[*jetstream.StreamInfo](t)(sourced.Info(ctx)).State.Msgs == 8 })
+		harness.Until(t, "the new messages are sourced", func() bool { return must[*jetstream.StreamInfo](t)(sourced.Info(ctx)).State.Msgs == 8 })
 		if m := must[*jetstream.RawStreamMsg](t)(sourced.GetMsg(ctx, 8)); m.Subject != "o.2" {
 			t.Errorf("the last one is %q", m.Subject)
 		}

@@ -31,7 +31,7 @@ func (s *jsCluster) loseMetaGroup() {
 func (s *jsCluster) awaitQuarantined(server int, name string) {
 	s.t.Helper()
 	var files []string
-	harness.Within(s.t, 30*time.Second, name+" is set aside, and the log says where", func() bool {
+	harness.Within(s.t, 30*time.Second, name+" is quarantined, and the log says where", func() bool {
 		files = must[[]string](s.t)(filepath.Glob(filepath.Join(s.streamDir(server, name+".aside-*"), "*", "*.seg")))
 		return len(files) > 0 && strings.Contains(s.servers[server].Log(), filepath.Base(filepath.Dir(filepath.Dir(files[0]))))
 	})
@@ -116,12 +116,12 @@ func TestStaleReplicasAfterTheMetaGroupIsLost(t *testing.T) {
 		s.awaitPeers(name, replicas, "N3")
 		must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), name, nil))
 	}
-	holder := indexOf(s.awaitPeers("ONE", 1)[0])
+	peer := indexOf(s.awaitPeers("ONE", 1)[0])
 	s.loseMetaGroup()
 	s.start(2)
-	s.start(1 - holder)
+	s.start(1 - peer)
 	s.awaitHealth(2, "?details=true", http.StatusServiceUnavailable, "ONE' could not be recovered")
-	s.start(holder)
+	s.start(peer)
 	for _, name := range []string{"ONE", "TWO"} {
 		s.awaitQuarantined(2, name)
 		s.awaitMessages(name, fillCount+1)

@@ -61,13 +61,11 @@ func newTopology(t *testing.T) *topology {
 	var w topology
 	w.streams = node(t, "STREAMS", fmt.Sprintf(`
 		jetstream { store_dir: %q, domain: hub }
-		cluster { name: C1, listen: "127.0.0.1:-1" }
 		gateway { name: C1, listen: "127.0.0.1:-1" }
-		leafnodes { listen: "127.0.0.1:-1" }`, t.TempDir()))
-	w.member = node(t, "MEMBER", fmt.Sprintf(`
-		cluster { name: C1, listen: "127.0.0.1:-1", routes: [ "nats://%s" ] }
+		leafnodes { listen: "127.0.0.1:-1" }`, t.TempDir())+harness.Cluster{Name: "C1"}.String())
+	w.member = node(t, "MEMBER", harness.Cluster{Name: "C1", Routes: []string{w.streams.ClusterAddr().String()}}.String()+`
 		gateway { name: C1, listen: "127.0.0.1:-1" }
-		leafnodes { listen: "127.0.0.1:-1" }`, w.streams.ClusterAddr()))
+		leafnodes { listen: "127.0.0.1:-1" }`)
 	w.far = node(t, "FAR", fmt.Sprintf(`
 		gateway { name: C2, listen: "127.0.0.1:-1", gateways: [ { name: C1, urls: [ "nats://%s" ] } ] }`, w.streams.GatewayAddr()))
 	w.spoke = node(t, "SPOKE", fmt.Sprintf(`

@@ -20,7 +20,7 @@ const shops = `accounts {
 // two clients of the hub does not come back to it by the leafnode, where the accounts
 // have the same from each other. [leafnode.md 7.4]
 func TestImportsAtBothEnds(t *testing.T) {
-	for _, cluster := range []string{"", `cluster { name: HUBS, listen: "127.0.0.1:-1" }`} {
+	for _, cluster := range []string{"", harness.Cluster{Name: "HUBS"}.String()} {
 		hub := harness.StartEmbedded(t, shops+cluster+"\nleafnodes { listen: \"127.0.0.1:-1\" }")
 		spoke := harness.StartEmbedded(t, shops+fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }", at(hub, "s:s"), at(hub, "a:a")))
 		harness.Until(t, "both accounts are linked", func() bool { return leafs(t, hub) == 2 && leafs(t, spoke) == 2 })
@@ -99,17 +99,17 @@ func TestReloadOfLeafnodeUsers(t *testing.T) {
 // The same where two servers of a cluster are leafnodes of two servers of another one: what
 // happens at one hub comes to the clients of both once. [leafnode.md 7.4]
 func TestClusterBelowCluster(t *testing.T) {
-	server := func(name, cluster, routes, more string) harness.Server {
-		return harness.StartEmbedded(t, fmt.Sprintf("server_name: %s\n%scluster { name: %s, listen: \"127.0.0.1:-1\", routes: [%s] }\n%s", name, shops, cluster, routes, more))
+	server := func(name, cluster string, join harness.Server, more string) harness.Server {
+		return harness.StartEmbedded(t, fmt.Sprint("server_name: ", name, harness.Cluster{Name: cluster}.Join(join), shops, more))
 	}
 	const hub = "leafnodes { listen: \"127.0.0.1:-1\", no_advertise: true }"
-	h1 := server("H1", "HUBS", "", hub)
-	h2 := server("H2", "HUBS", fmt.Sprintf("%q", "nats://"+h1.ClusterAddr()), hub)
+	h1 := server("H1", "HUBS", nil, hub)
+	h2 := server("H2", "HUBS", h1, hub)
 	remotes := func(hub harness.Server) string {
 		return fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }", at(hub, "s:s"), at(hub, "a:a"))
 	}
-	l1 := server("L1", "BELOW", "", remotes(h1))
-	l2 := server("L2", "BELOW", fmt.Sprintf("%q", "nats://"+l1.ClusterAddr()), remotes(h2))
+	l1 := server("L1", "BELOW", nil, remotes(h1))
+	l2 := server("L2", "BELOW", l1, remotes(h2))
 	all := []harness.Server{h1, h2, l1, l2}
 	for _, srv := range all {
 		harness.Until(t, "both accounts are linked", func() bool { return leafs(t, srv) == 2 })

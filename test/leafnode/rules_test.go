@@ -194,14 +194,14 @@ func TestRequesterIsRenamed(t *testing.T) {
 // theirs stops they go to another. [L-21] [L-32]
 func TestSpokesFollowTheCluster(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		member := func(name, routes string) harness.Server {
-			return start(t, hubConfig(name, "", fmt.Sprintf("cluster { name: C, listen: \"127.0.0.1:-1\", %s }", routes)))
+		member := func(name string, join ...harness.Server) harness.Server {
+			return start(t, hubConfig(name, "", harness.Cluster{}.Join(join...).String()))
 		}
-		one := member("ONE", "")
+		one := member("ONE")
 		spoke := start(t, spokeConfig("SPOKE", at(one, ""), "", ""))
 		cs := harness.Connect(t, spoke)
 		harness.Reaches(t, harness.Connect(t, one), cs, "a")
-		two := member("TWO", fmt.Sprintf("routes: [\"nats://%s\"]", one.ClusterAddr()))
+		two := member("TWO", one)
 		harness.Until(t, "the spoke is told of the other server", func() bool { return strings.Contains(spokeURLs(t, one), two.LeafAddr()) })
 		harness.Reaches(t, harness.Connect(t, two), cs, "b")
 		one.Stop(t)

@@ -14,12 +14,11 @@ import (
 func TestAccountLimitIsForAllServers(t *testing.T) {
 	const config = `server_name: %s
 		accounts { A { users: [{user: a, password: a}], limits: {max_conn: 2} }, S { users: [{user: s, password: s}] } }
-		system_account: S
-		cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`
-	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one", ""))
+		system_account: S`
+	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one")+harness.Cluster{}.String())
 	asA := nats.UserInfo("a", "a")
 	harness.Connect(t, one, asA, nats.NoReconnect())
-	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two", "\"nats://"+one.ClusterAddr()+"\""))
+	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.Join(one).String())
 	harness.Connect(t, two, asA)
 	full := func(srv harness.Server) bool {
 		nc, err := harness.Dial(srv, asA)
@@ -69,12 +68,11 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 // adds one reloads one server after the other. [R-29]
 func TestAccountIsAddedServerByServer(t *testing.T) {
 	const before, after = `accounts { A { users: [{user: a, password: a}] } }`, `accounts { A { users: [{user: a, password: a}] }, NEW { users: [{user: n, password: n}] } }`
-	config := func(name, routes, accounts string) string {
-		return fmt.Sprintf("server_name: %s\ncluster { name: C, listen: \"127.0.0.1:-1\", routes: [%s] }\n%s", name, routes, accounts)
+	config := func(name, accounts string, join ...harness.Server) string {
+		return "server_name: " + name + harness.Cluster{}.Join(join...).String() + accounts
 	}
-	one := harness.StartEmbedded(t, config("one", "", before))
-	route := "\"nats://" + one.ClusterAddr() + "\""
-	two := harness.StartEmbedded(t, config("two", route, before))
+	one := harness.StartEmbedded(t, config("one", before))
+	two := harness.StartEmbedded(t, config("two", before, one))
 	asA, asNew := nats.UserInfo("a", "a"), nats.UserInfo("n", "n")
 	harness.Reaches(t, harness.Connect(t, two, asA), harness.Connect(t, one, asA), "old")
 
@@ -87,10 +85,10 @@ func TestAccountIsAddedServerByServer(t *testing.T) {
 		t.Cleanup(nc.Close)
 		return nc
 	}
-	one.Reload(t, config("one", "", after))
+	one.Reload(t, config("one", after))
 	news := harness.Subscribe(t, connect(one), "news")
 	harness.Until(t, "the other server hears of it", func() bool { return harness.Knows(t, two, "news") })
-	two.Reload(t, config("two", route, after))
+	two.Reload(t, config("two", after, one))
 	harness.Publish(t, connect(two), "news", "first")
 	harness.Expect(t, news, "news", "first")
 }
@@ -99,10 +97,9 @@ func TestAccountIsAddedServerByServer(t *testing.T) {
 // closes no more than has to go. [A-8] [C-18]
 func TestLoweredLimitIsForAllServers(t *testing.T) {
 	const config = `server_name: %s
-		accounts { A { users: [{user: a, password: a}], %s } }
-		cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`
-	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one", "", ""))
-	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two", "", "\"nats://"+one.ClusterAddr()+"\""))
+		accounts { A { users: [{user: a, password: a}], %s } }`
+	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one", "")+harness.Cluster{}.String())
+	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two", "")+harness.Cluster{}.Join(one).String())
 	asA := nats.UserInfo("a", "a")
 	var all []*nats.Conn
 	for range 2 {
@@ -119,7 +116,7 @@ func TestLoweredLimitIsForAllServers(t *testing.T) {
 		}
 		return n
 	}
-	one.Reload(t, fmt.Sprintf(config, "one", "limits: {max_conn: 3}", ""))
+	one.Reload(t, fmt.Sprintf(config, "one", "limits: {max_conn: 3}")+harness.Cluster{}.String())
 	harness.Until(t, "one connection has gone", func() bool { return left() < len(all) })
 	if nc, err := harness.Dial(one, asA, nats.IgnoreDiscoveredServers()); err == nil {
 		nc.Close()
@@ -134,10 +131,9 @@ func TestLoweredLimitIsForAllServers(t *testing.T) {
 func TestLeafnodeLimitIsForAllServers(t *testing.T) {
 	const config = `server_name: %s
 		accounts { A { users: [{user: a, password: a}], limits: {max_leafnodes: 1} } }
-		leafnodes { listen: "127.0.0.1:-1" }
-		cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`
-	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one", ""))
-	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two", "\"nats://"+one.ClusterAddr()+"\""))
+		leafnodes { listen: "127.0.0.1:-1" }`
+	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one")+harness.Cluster{}.String())
+	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.Join(one).String())
 	admitted := func(srv harness.Server) (*harness.Wire, bool) {
 		w := harness.OpenLeaf(t, srv)
 		w.Send(t, `CONNECT {"user":"a","pass":"a","name":"edge"}|PING|`)

@@ -27,11 +27,10 @@ var dialing = map[string]struct{ far, near string }{
 
 // startFar starts two servers of a cluster that both respond to "echo". It returns where they are dialed.
 func startFar(t *testing.T, config string) (servers [2]harness.Server, addresses [2]string) {
-	routes := ""
 	for i := range servers {
 		port := harness.FreePort(t)
-		servers[i] = harness.StartBinary(t, fmt.Sprintf("server_name: F%d\ncluster { name: FAR, listen: \"127.0.0.1:-1\", routes: [%s] }\n"+config, i, routes, port))
-		routes, addresses[i] = fmt.Sprintf(`"nats://%s"`, servers[i].ClusterAddr()), fmt.Sprint("127.0.0.1:", port)
+		servers[i] = harness.StartBinary(t, fmt.Sprint("server_name: F", i, harness.Cluster{Name: "FAR"}.Join(servers[:]...))+fmt.Sprintf(config, port))
+		addresses[i] = fmt.Sprint("127.0.0.1:", port)
 	}
 	clients := [2]*nats.Conn{harness.Connect(t, servers[0]), harness.Connect(t, servers[1])}
 	for _, nc := range clients {

@@ -20,11 +20,8 @@ func TestLivePageShowsOtherServers(t *testing.T) {
 		const accounts = `accounts { SYS { users: [ {user: sys, password: s} ] } }` + "\nsystem_account: SYS\n"
 		srv := harness.StartBinary(t, accounts+`
 			server_name: here
-			ui: true
-			cluster { name: C, listen: "127.0.0.1:-1" }`)
-		start(t, accounts+fmt.Sprintf(`
-			server_name: there
-			cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats-route://%s"] }`, srv.ClusterAddr()))
+			ui: true`+harness.Cluster{}.String())
+		start(t, accounts+"server_name: there"+harness.Cluster{}.Join(srv).String())
 		answer, err := http.Get(srv.MonitorURL() + "/ui/events")
 		if err != nil {
 			t.Fatal(err)
@@ -62,9 +59,8 @@ func TestLivePageShowsTraces(t *testing.T) {
 		SYS { users: [ {user: sys, password: s} ] }
 		APP { users: [ {user: app, password: a} ], msg_trace: { dest: "trace.app" } }
 	}` + "\nsystem_account: SYS\nui: true\n"
-	here := harness.StartBinary(t, accounts+`server_name: here, cluster { name: C, listen: "127.0.0.1:-1" }`)
-	there := harness.StartBinary(t, accounts+fmt.Sprintf(`server_name: there
-		cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats-route://%s"] }`, here.ClusterAddr()))
+	here := harness.StartBinary(t, accounts+"server_name: here"+harness.Cluster{}.String())
+	there := harness.StartBinary(t, accounts+"server_name: there"+harness.Cluster{}.Join(here).String())
 	shop := harness.Connect(t, here, nats.UserInfo("app", "a"))
 	packer := harness.Connect(t, there, nats.UserInfo("app", "a"), nats.Name("packer"))
 	harness.Subscribe(t, packer, "orders.new")

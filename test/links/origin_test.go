@@ -15,13 +15,13 @@ import (
 func TestLeafnodeClusterAtTwoHubs(t *testing.T) {
 	const hub = `server_name: %[1]s, accounts { SYS {} }, system_account: SYS, leafnodes { listen: "127.0.0.1:-1" }
 		gateway { name: %[1]s, listen: "127.0.0.1:%d", gateways: [{name: EAST, url: "nats://127.0.0.1:%d"}] }`
-	const leaf = `server_name: %s, cluster { name: %s, listen: "127.0.0.1:-1", routes: [%s] }, leafnodes { remotes: [{url: "nats://%s"}] }`
+	const leaf = `server_name: %s %v leafnodes { remotes: [{url: "nats://%s"}] }`
 	port := harness.FreePort(t)
 	east := harness.StartEmbedded(t, fmt.Sprintf(hub, "EAST", port, port))
 	west := harness.StartEmbedded(t, fmt.Sprintf(hub, "WEST", -1, port))
-	one := harness.StartEmbedded(t, fmt.Sprintf(leaf, "ONE", "EDGE", "", east.LeafAddr()))
-	two := harness.StartEmbedded(t, fmt.Sprintf(leaf, "TWO", "EDGE", `"nats://`+one.ClusterAddr()+`"`, west.LeafAddr()))
-	other := harness.StartEmbedded(t, fmt.Sprintf(leaf, "OTHER", "OTHER", "", west.LeafAddr()))
+	one := harness.StartEmbedded(t, fmt.Sprintf(leaf, "ONE", harness.Cluster{Name: "EDGE"}, east.LeafAddr()))
+	two := harness.StartEmbedded(t, fmt.Sprintf(leaf, "TWO", harness.Cluster{Name: "EDGE"}.Join(one), west.LeafAddr()))
+	other := harness.StartEmbedded(t, fmt.Sprintf(leaf, "OTHER", harness.Cluster{Name: "OTHER"}, west.LeafAddr()))
 
 	sender, atWest, atTwo := harness.Connect(t, one), harness.Connect(t, west), harness.Connect(t, two)
 	var subs []*nats.Subscription

@@ -18,12 +18,12 @@ type traffic struct{ Msgs, Bytes int64 }
 func TestStatisticsOfLinks(t *testing.T) {
 	const system = `accounts { SYS { users: [ {user: sys, password: p} ] }, A { users: [ {user: a, password: p} ] } }
 		system_account: SYS, no_auth_user: a
-		cluster { name: %[1]s, listen: "127.0.0.1:-1", %[2]s }
+		%[2]v
 		gateway { name: %[1]s, listen: "127.0.0.1:%[3]d", gateways: [ {name: C1, url: "nats://127.0.0.1:%[4]d"} ] }`
 	port := harness.FreePort(t)
-	one := harness.StartEmbedded(t, "server_name: ONE\n"+fmt.Sprintf(system, "C1", "", port, port))
-	two := harness.StartEmbedded(t, "server_name: TWO\n"+fmt.Sprintf(system, "C1", fmt.Sprintf("routes: [%q]", "nats://"+one.ClusterAddr()), -1, port))
-	far := harness.StartEmbedded(t, "server_name: FAR\n"+fmt.Sprintf(system, "C2", "", -1, port))
+	one := harness.StartEmbedded(t, "server_name: ONE\n"+fmt.Sprintf(system, "C1", harness.Cluster{Name: "C1"}, port, port))
+	two := harness.StartEmbedded(t, "server_name: TWO\n"+fmt.Sprintf(system, "C1", harness.Cluster{Name: "C1"}.Join(one), -1, port))
+	far := harness.StartEmbedded(t, "server_name: FAR\n"+fmt.Sprintf(system, "C2", harness.Cluster{Name: "C2"}, -1, port))
 	reaches(t, one, two, "near")
 	reaches(t, one, far, "far")
 	reaches(t, far, one, "back")
@@ -57,7 +57,7 @@ func TestStatisticsOfLinks(t *testing.T) {
 
 // Messages of the server itself have no header, not an empty one. [route.md 11]
 func TestStatisticsOnTheWire(t *testing.T) {
-	srv := harness.StartEmbedded(t, "server_name: M\nsystem_account: SYS\naccounts { SYS {} }\ncluster { name: C, listen: \"127.0.0.1:-1\", pool_size: -1 }")
+	srv := harness.StartEmbedded(t, "server_name: M\nsystem_account: SYS\naccounts { SYS {} }"+harness.Cluster{Options: "pool_size: -1"}.String())
 	s := greet(t, srv.ClusterAddr(), greetings["r"].says)
 	if _, err := fmt.Fprint(s, "RS+ SYS $SYS.SERVER.*.STATSZ\r\n"); err != nil {
 		t.Fatal(err)

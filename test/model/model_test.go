@@ -3,7 +3,7 @@
 // once, over an alphabet so small that they meet.
 //
 // MIDGE_MODEL_CONFIGS is the number of configurations, for long runs;
-// MIDGE_MODEL_SEED repeats a run.
+// MIDGE_SEED repeats a run.
 package model_test
 
 import (
@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/server"
 )
@@ -51,8 +52,11 @@ func TestAgainstOracle(t *testing.T) {
 		n = configsShort
 	}
 	n = setting(t, "MIDGE_MODEL_CONFIGS", n)
-	seed := setting(t, "MIDGE_MODEL_SEED", rand.Uint64())
-	t.Logf("seed %d", seed)
+	seed, _ := testutil.Seeds(1)
+	if os.Getenv("MIDGE_SEED") == "" {
+		seed = rand.Uint64()
+	}
+	t.Logf("MIDGE_SEED=%d", seed)
 	for i := range n {
 		trial := &trial{T: t, maker: maker{rand.New(rand.NewPCG(seed, i))}}
 		if !trial.run() {

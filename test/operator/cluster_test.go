@@ -13,26 +13,25 @@ import (
 // it, also where the account has connections of its own between them, and after a
 // restart.
 func TestInterestComesBeforeTheAccount(t *testing.T) {
-	for _, more := range []string{"", "accounts: [%s], "} {
+	for _, more := range []string{"", "accounts: [%s]"} {
 		r := newRealm(t)
 		if more != "" {
 			more = fmt.Sprintf(more, r.app.public)
 		}
 		app := r.account(t, r.app, "APP", nil)
-		member := func(name, routes string) harness.Server {
+		member := func(name string, join ...harness.Server) harness.Server {
 			return harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app)+
-				fmt.Sprintf("server_name: %s\ncluster { name: C, listen: \"127.0.0.1:-1\", %s routes: [%s] }\n", name, more, routes))
+				"server_name: "+name+harness.Cluster{Options: more}.Join(join...).String())
 		}
-		one := member("one", "")
-		to := "\"nats://" + one.ClusterAddr() + "\""
-		two := member("two", to)
+		one := member("one")
+		two := member("two", one)
 		asApp, _ := user(t, r.app, nil)
 		news := harness.Subscribe(t, harness.Connect(t, one, asApp), "news")
 		harness.Until(t, "the other server hears of it", func() bool { return harness.Knows(t, two, "news") })
 		harness.Publish(t, harness.Connect(t, two, asApp), "news", "first")
 		harness.Expect(t, news, "news", "first")
 		two.Stop(t)
-		two = member("two", to)
+		two = member("two", one)
 		harness.Until(t, "the server hears of it again", func() bool { return harness.Knows(t, two, "news") })
 		harness.Publish(t, harness.Connect(t, two, asApp), "news", "second")
 		harness.Expect(t, news, "news", "second")

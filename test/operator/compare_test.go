@@ -14,14 +14,13 @@ func TestTokensCrossGateways(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)
 	port := harness.FreePort(t)
-	west := func(dir, routes string) harness.Server {
-		return harness.StartEmbedded(t, r.config(t, full(dir))+fmt.Sprintf(`
-			cluster { name: WEST, listen: "127.0.0.1:-1", routes: [%s] }
-			gateway { name: WEST, listen: "127.0.0.1:-1", gateways: [{name: EAST, url: "nats://127.0.0.1:%d"}] }`, routes, port))
+	west := func(dir string, join ...harness.Server) harness.Server {
+		return harness.StartEmbedded(t, r.config(t, full(dir))+harness.Cluster{Name: "WEST"}.Join(join...).String()+fmt.Sprintf(`
+			gateway { name: WEST, listen: "127.0.0.1:-1", gateways: [{name: EAST, url: "nats://127.0.0.1:%d"}] }`, port))
 	}
 	dir := t.TempDir()
-	first := west(dir, "")
-	second := west(t.TempDir(), `"nats://`+first.ClusterAddr()+`"`)
+	first := west(dir)
+	second := west(t.TempDir(), first)
 	asSystem, _ := user(t, r.system, nil)
 	harness.Reaches(t, harness.Connect(t, first, asSystem), harness.Connect(t, second, asSystem), "route")
 

@@ -19,14 +19,10 @@ func TestOwnWritesInOperatorMode(t *testing.T) {
 		c.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: -1, DiskStorage: -1, Streams: -1, Consumer: -1}
 	})
 	as, _ := user(t, r.app, nil)
-	var servers [3]harness.Server
-	routes := ""
-	for i := range servers {
-		servers[i] = harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, app)+fmt.Sprintf(`server_name: N%d
-			jetstream { store_dir: %q, cluster_size: 3, sync_interval: 1m }
-			cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, i, t.TempDir(), routes))
-		routes += fmt.Sprintf("\"nats://%s\"\n", servers[i].ClusterAddr())
-	}
+	servers := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string {
+		return r.config(t, full(t.TempDir()), r.app.public, app) +
+			fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3, sync_interval: 1m }", i, t.TempDir())
+	})
 	for _, srv := range servers {
 		js, err := harness.Connect(t, srv, as).JetStream()
 		if err != nil {

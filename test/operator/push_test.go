@@ -152,15 +152,14 @@ func TestDelete(t *testing.T) {
 // when somebody needs it, and by comparing now and then. [A-23]
 func TestReplicas(t *testing.T) {
 	r := newRealm(t)
-	cluster := "cluster { name: C, listen: \"127.0.0.1:-1\", routes: [ %s ] }\n"
-	a := harness.StartEmbedded(t, r.config(t, full(t.TempDir()))+replace(cluster, ""))
+	a := harness.StartEmbedded(t, r.config(t, full(t.TempDir()))+harness.Cluster{}.String())
 	asSystem, _ := user(t, r.system, nil)
 	push(t, harness.Connect(t, a, asSystem), r.account(t, r.app, "APP", nil))
 
-	route := "\"nats://" + a.ClusterAddr() + "\""
+	joinA := harness.Cluster{}.Join(a).String()
 	dir := t.TempDir()
-	b := harness.StartEmbedded(t, r.config(t, full(dir))+replace(cluster, route))
-	c := harness.StartEmbedded(t, r.config(t, fmt.Sprintf(`{ type: cache, dir: %q, timeout: "5s" }`, t.TempDir()))+replace(cluster, route))
+	b := harness.StartEmbedded(t, r.config(t, full(dir))+joinA)
+	c := harness.StartEmbedded(t, r.config(t, fmt.Sprintf(`{ type: cache, dir: %q, timeout: "5s" }`, t.TempDir()))+joinA)
 	asApp, _ := user(t, r.app, nil)
 	harness.Until(t, "replication", func() bool {
 		_, err := os.Stat(filepath.Join(dir, r.app.public+".jwt"))
@@ -173,5 +172,3 @@ func TestReplicas(t *testing.T) {
 	})
 	harness.Connect(t, c, asApp)
 }
-
-func replace(text, with string) string { return strings.Replace(text, "%s", with, 1) }

@@ -50,18 +50,11 @@ func startStreamCluster(t *testing.T, r *realm, accounts ...key) *streamCluster 
 
 func (c *streamCluster) start(i int) {
 	c.t.Helper()
-	var routes []string
-	for j, srv := range c.servers {
-		if srv != nil && j != i {
-			routes = append(routes, `"nats://`+srv.ClusterAddr()+`"`)
-		}
-	}
+	c.servers[i] = nil
 	resolver := fmt.Sprintf("{ type: full, dir: %q, allow_delete: true }", c.tokens[i])
 	c.servers[i] = harness.StartEmbedded(c.t, c.realm.config(c.t, resolver, c.preload...)+fmt.Sprintf(`
 		server_name: N%d
-		jetstream { store_dir: %q, cluster_size: 3 }
-		cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }
-	`, i, c.stores[i], strings.Join(routes, ",")))
+		jetstream { store_dir: %q, cluster_size: 3 }`, i, c.stores[i])+harness.Cluster{}.Join(c.servers[:]...).String())
 }
 
 func (c *streamCluster) awaitHealthy(i int) {

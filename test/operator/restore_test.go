@@ -18,15 +18,10 @@ func TestRestoreInTheOnlyTier(t *testing.T) {
 		c.Limits.JetStreamLimits = jwt.JetStreamLimits{}
 		c.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R3": {DiskStorage: 100_000, Streams: -1, Consumer: -1}}
 	})
-	var srv harness.Server
-	for i, route := 0, ""; i < 3; i++ {
-		srv = harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, claims)+fmt.Sprintf(`
-			server_name: N%d
-			jetstream { store_dir: %q, cluster_size: 3 }
-			cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }
-		`, i, t.TempDir(), route))
-		route = `"nats://` + srv.ClusterAddr() + `"`
-	}
+	srv := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string {
+		return r.config(t, full(t.TempDir()), r.app.public, claims) +
+			fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3 }", i, t.TempDir())
+	})[2]
 	asApp, _ := user(t, r.app, nil)
 	nc := harness.Connect(t, srv, asApp)
 	js, err := nc.JetStream()

@@ -128,12 +128,12 @@ func TestClaimedStreamsFromElsewhere(t *testing.T) {
 	claims := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
 		c.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: -1, DiskStorage: -1, Streams: -1, Consumer: -1}
 	})
-	start := func(name, more, route string) harness.Server {
-		cluster := fmt.Sprintf("cluster { name: C, listen: \"127.0.0.1:-1\", routes: [ %s ] }\n", route)
+	start := func(name, more string, join ...harness.Server) harness.Server {
+		cluster := harness.Cluster{}.Join(join...).String()
 		return harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, claims)+cluster+"server_name: "+name+"\n"+more)
 	}
-	streams := start("STREAMS", fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()), "")
-	member := start("MEMBER", "", `"nats://`+streams.ClusterAddr()+`"`)
+	streams := start("STREAMS", fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
+	member := start("MEMBER", "", streams)
 	asApp, _ := user(t, r.app, nil)
 	js, err := harness.Connect(t, member, asApp).JetStream(nats.MaxWait(time.Second))
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -39,15 +38,8 @@ func upgradeUnderLoad(t *testing.T, as nats.Option, accounts func(server int) st
 	var servers [3]harness.Server
 	stores := [3]string{t.TempDir(), t.TempDir(), t.TempDir()}
 	config := func(i int) string {
-		var routes []string
-		for j, srv := range servers {
-			if srv != nil && j != i {
-				routes = append(routes, `"nats://`+srv.ClusterAddr()+`"`)
-			}
-		}
 		return accounts(i) + fmt.Sprintf(`server_name: N%d
-			jetstream { store_dir: %q, cluster_size: 3 }
-			cluster { name: C, listen: "127.0.0.1:-1", routes: [%s] }`, i, stores[i], strings.Join(routes, ","))
+			jetstream { store_dir: %q, cluster_size: 3 }`, i, stores[i]) + harness.Cluster{}.Join(servers[:i]...).Join(servers[i+1:]...).String()
 	}
 	for i := range servers {
 		servers[i] = harness.StartReleased(t, harness.LastRelease, config(i))

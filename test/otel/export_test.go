@@ -62,10 +62,9 @@ func startExport(t *testing.T, url string, c *collector, args ...string) (stop f
 // passes it and a midge becomes one tree, from whichever side it comes.
 func TestRealServerAmongThem(t *testing.T) {
 	c := newCollector(t)
-	peer := harness.StartPeer(t, harness.CurrentNATS, shared+`server_name: REAL, cluster { name: C, listen: "127.0.0.1:-1" }`)
-	midge := harness.StartBinary(t, shared+fmt.Sprintf(`server_name: MIDGE
-		cluster { name: C, listen: "127.0.0.1:-1", routes: [ "nats-route://%s" ] }
-		trace { otlp { url: %q, interval: "20ms", collector: true } }`, peer.ClusterAddr(), c.URL))
+	peer := harness.StartPeer(t, harness.CurrentNATS, shared+"server_name: REAL"+harness.Cluster{}.String())
+	midge := harness.StartBinary(t, shared+harness.Cluster{}.Join(peer).String()+fmt.Sprintf(`server_name: MIDGE
+		trace { otlp { url: %q, interval: "20ms", collector: true } }`, c.URL))
 	startExport(t, peer.URL(), c, "trace.shop")
 
 	user := nats.UserInfo("shop", "x")

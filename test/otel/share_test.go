@@ -100,8 +100,8 @@ func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 		for _, from := range []string{"leafnode", "client", "websocket"} {
 			t.Run(from+" and "+link, func(t *testing.T) {
 				c, leafs, web, port := newCollector(t), harness.FreePort(t), harness.FreePort(t), harness.FreePort(t)
-				near := fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:%d" }`, port)
-				far := fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats://127.0.0.1:%d"] }`, port)
+				addr := fmt.Sprint("127.0.0.1:", port)
+				near, far := harness.Cluster{Listen: addr}.String(), harness.Cluster{Routes: []string{addr}}.String()
 				if link == "gateway" {
 					near = fmt.Sprintf(`gateway { name: C, listen: "127.0.0.1:%d" }`, port)
 					far = fmt.Sprintf(`gateway { name: D, listen: "127.0.0.1:-1", gateways: [{name: C, url: "nats://127.0.0.1:%d"}] }`, port)

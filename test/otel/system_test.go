@@ -86,9 +86,9 @@ func (s *system) config(name string) string {
 	}
 	text := fmt.Sprintf(accounts, traces) + fmt.Sprintf("server_name: %s\n", name)
 	if cluster, number, ok := strings.Cut(name, "-"); ok {
-		routes, gateways, port := "", "", -1
+		block, gateways, port := harness.Cluster{Name: cluster}, "", -1
 		if number != "1" {
-			routes = fmt.Sprintf(`, routes: ["nats-route://%s"]`, s.clusters[cluster])
+			block.Routes = []string{s.clusters[cluster]}
 		}
 		if cluster == "WEST" {
 			gateways = fmt.Sprintf(`, gateways: [ {name: EAST, url: "nats://127.0.0.1:%d"} ]`, s.gateway)
@@ -96,7 +96,7 @@ func (s *system) config(name string) string {
 		if name == "EAST-1" {
 			port = s.gateway
 		}
-		text += fmt.Sprintf("cluster { name: %s, listen: \"127.0.0.1:-1\"%s }\ngateway { name: %s, listen: \"127.0.0.1:%d\"%s }\n", cluster, routes, cluster, port, gateways)
+		text += block.String() + fmt.Sprintf("gateway { name: %s, listen: \"127.0.0.1:%d\"%s }\n", cluster, port, gateways)
 	}
 	switch name {
 	case s.keeper:

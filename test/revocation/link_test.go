@@ -64,7 +64,8 @@ type linkKind struct {
 
 var linkKinds = []linkKind{
 	{"Router", func(_ string, port int, _ string, otherPort int, block string) string {
-		return fmt.Sprintf("cluster { name: C, listen: \"127.0.0.1:%d\", routes: [\"nats://127.0.0.1:%d\"]\n%s}\n", port, otherPort, block)
+		routes := []string{fmt.Sprint("127.0.0.1:", otherPort)}
+		return harness.Cluster{Listen: fmt.Sprint("127.0.0.1:", port), Routes: routes, Options: block}.String()
 	}},
 	{"Gateway", func(name string, port int, other string, otherPort int, block string) string {
 		return fmt.Sprintf("gateway { name: %s, listen: \"127.0.0.1:%d\", gateways: [{ name: %s, url: \"nats://127.0.0.1:%d\" }]\n%s}\n",

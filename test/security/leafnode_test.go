@@ -99,8 +99,7 @@ func TestLeafnodesKeepTheirWord(t *testing.T) {
 // [L-19] [R-9] [R-10]
 func TestCredentialsComeFirst(t *testing.T) {
 	srv := harness.StartEmbedded(t, `authorization { user: u, password: pw }
-		leafnodes { listen: "127.0.0.1:-1" }
-		cluster { name: C, listen: "127.0.0.1:-1", authorization { user: u, password: pw } }`)
+		leafnodes { listen: "127.0.0.1:-1" }`+harness.Cluster{Options: "authorization { user: u, password: pw }"}.String())
 	for _, more := range []string{`"lang":"go"`, `"gateway":"G"`, `"cluster":"a b"`} {
 		for port, w := range map[string]*harness.Wire{"leafnode": harness.OpenLeaf(t, srv), "cluster": harness.OpenRoute(t, srv)} {
 			w.Send(t, `CONNECT {"user":"u","pass":"guess",`+more+`}|`)

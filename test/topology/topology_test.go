@@ -10,24 +10,22 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
 
 const (
-	seedsInCI    = 200
-	seedsIfShort = 20
-	rounds       = 5  // of trouble, and then messages, per seed
-	steps        = 12 // of trouble in a round
-	messages     = 6  // that are checked in a round
+	seedsInCI = 200
+	rounds    = 5  // of trouble, and then messages, per seed
+	steps     = 12 // of trouble in a round
+	messages  = 6  // that are checked in a round
 )
 
 const (
@@ -40,21 +38,11 @@ const (
 	settle = 3 * time.Minute
 )
 
-// TestRandomTopologies runs MIDGE_TOPOLOGY_SEEDS seeds from MIDGE_TOPOLOGY_SEED
-// on, which alone is the only one.
+// TestRandomTopologies runs the seeds that MIDGE_SEED and MIDGE_SEEDS select.
 func TestRandomTopologies(t *testing.T) {
-	first, n := uint64(1), seedsInCI
-	if testing.Short() {
-		n = seedsIfShort
-	}
-	if s := os.Getenv("MIDGE_TOPOLOGY_SEED"); s != "" {
-		first, n = number(t, s), 1
-	}
-	if s := os.Getenv("MIDGE_TOPOLOGY_SEEDS"); s != "" {
-		n = int(number(t, s))
-	}
-	for seed := first; seed < first+uint64(n); seed++ {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+	from, to := testutil.Seeds(seedsInCI)
+	for seed := from; seed < to; seed++ {
+		t.Run(fmt.Sprintf("MIDGE_SEED=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(rand.New(rand.NewPCG(seed, 0)))
@@ -71,15 +59,6 @@ func TestRandomTopologies(t *testing.T) {
 			})
 		})
 	}
-}
-
-func number(t *testing.T, s string) uint64 {
-	t.Helper()
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
 }
 
 // live runs the rounds.

@@ -190,11 +190,8 @@ func TestSlowPeers(t *testing.T) {
 // are not. [client.md 2]
 func TestConnectURLs(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		config := func(name, more string) string {
-			return fmt.Sprintf("server_name: %s\ncluster { name: C, listen: \"127.0.0.1:-1\" %s }\n", name, more)
-		}
-		one := start(t, config("ONE", "")+block(`advertise: "one.example:80"`))
-		two := start(t, config("TWO", fmt.Sprintf(", routes: [\"nats://%s\"]", one.ClusterAddr()))+plain)
+		one := start(t, "server_name: ONE"+harness.Cluster{}.String()+block(`advertise: "one.example:80"`))
+		two := start(t, "server_name: TWO"+harness.Cluster{}.Join(one).String()+plain)
 		nc := harness.ConnectTo(t, two.WebURL())
 		harness.Until(t, "the client hears of the other server", func() bool {
 			return fmt.Sprint(nc.DiscoveredServers()) == "[ws://one.example:80]"
