@@ -1,5 +1,4 @@
-// Package clock is the time of a stream: a clock that never goes back, and what
-// happens at its times.
+// Package clock provides a stream's clock, which never goes backwards, and its timers.
 package clock
 
 import (
@@ -8,18 +7,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Clock is the time of a stream. Messages are stamped with it and all waits are
-// measured by it, so it never goes back. When the time of day does, because somebody
-// has set it right, the clock goes on a little slower until that has caught up: what
-// waits is not late by as much as was corrected, and the times of messages are right
-// again in the end.
+// Clock is the time of a stream. Messages are stamped with it and all waits are measured by it, so it
+// never goes back. If the wall clock is set back, this clock runs 1/8 slower until the wall clock has
+// caught up. So timers are not delayed by the whole correction, and timestamps are eventually correct
+// again.
 //
-// It belongs to the stream's goroutine, which advances it at the begin of each turn.
+// It belongs to the stream's goroutine, which advances it at the start of each turn.
 type Clock struct {
 	wall  func(time.Time) int64 // the time of day, Unix nanoseconds
-	last  time.Time             // of the last reading; has a monotonic one
-	shown int64                 // then, Unix nanoseconds
-	now   int64                 // at the begin of this turn
+	last  time.Time             // time of the last Read, with a monotonic reading
+	shown int64                 // result of the last Read, Unix nanoseconds
+	now   int64                 // at the start of this turn
 
 	timers timerHeap
 }
@@ -28,7 +26,7 @@ type Clock struct {
 // nanoseconds.
 func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, last: time.Now()} }
 
-// Now returns the time at the begin of this turn, in Unix nanoseconds.
+// Now returns the time at the start of this turn, in Unix nanoseconds.
 func (c *Clock) Now() int64 { return c.now }
 
 // Advance begins a turn.
@@ -48,11 +46,11 @@ func (c *Clock) Read() int64 {
 func (c *Clock) Until(t time.Time) int64 {
 	wall := c.wall(time.Now())
 	left := max(store.Nanos(t), 0) - wall
-	if c.now > wall+int64(time.Second) { // it goes slower
+	if c.now > wall+int64(time.Second) { // the clock is running slow
 		left -= left / 8
 	}
 	return store.Later(c.now, time.Duration(left))
 }
 
-// UnixTime returns a time of Unix nanoseconds, in UTC.
+// UnixTime converts Unix nanoseconds to a time in UTC.
 func UnixTime(n int64) time.Time { return time.Unix(0, n).UTC() }

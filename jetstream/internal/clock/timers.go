@@ -2,17 +2,17 @@ package clock
 
 import "container/heap"
 
-// Timer is something that a stream does at a time. The zero value with Fire set is one
-// that waits for nothing.
+// Timer runs a function on a stream's goroutine at a set time. The zero value with Fire set is a
+// stopped timer.
 type Timer struct {
 	// Fire is called on the stream's goroutine, with the time of the turn.
 	Fire func(now int64)
 
 	at    int64 // Unix nanoseconds
-	place int   // in the heap + 1; 0 when it is not there
+	place int   // index in the heap + 1; 0 while it is stopped
 }
 
-// Set makes t fire at a time, in place of the one set before.
+// Set makes t fire at the given time, replacing any earlier setting.
 func (c *Clock) Set(t *Timer, at int64) {
 	t.at = at
 	if t.place > 0 {
@@ -22,21 +22,21 @@ func (c *Clock) Set(t *Timer, at int64) {
 	heap.Push(&c.timers, t)
 }
 
-// SetBefore makes t fire at a time unless it fires earlier anyway.
+// SetBefore makes t fire at the given time, unless it is set to fire earlier.
 func (c *Clock) SetBefore(t *Timer, at int64) {
 	if t.place == 0 || t.at > at {
 		c.Set(t, at)
 	}
 }
 
-// Stop makes t wait for nothing.
+// Stop stops t.
 func (c *Clock) Stop(t *Timer) {
 	if t.place > 0 {
 		heap.Remove(&c.timers, t.place-1)
 	}
 }
 
-// StopAll makes all timers wait for nothing.
+// StopAll stops all timers.
 func (c *Clock) StopAll() {
 	for _, t := range c.timers {
 		t.place = 0
@@ -61,8 +61,8 @@ func (c *Clock) Run() {
 	}
 }
 
-// timerHeap is all that one stream waits for, the next one first: one heap and one
-// timer of the runtime's, however many consumers it has.
+// timerHeap holds a stream's timers, the earliest first. A stream needs one heap and one runtime timer,
+// however many consumers it has.
 type timerHeap []*Timer
 
 // Len implements heap.Interface.

@@ -26,8 +26,8 @@ var (
 	ackTerm = []byte("+TERM")
 )
 
-// AckTokens are the numbers in a reply subject: of deliveries, and the sequences in
-// stream and consumer.
+// AckTokens are the numbers in an ack subject: the delivery count, the stream sequence and the consumer
+// sequence.
 type AckTokens struct{ Count, Stream, Consumer uint64 }
 
 // ParseAck reads the numbers in an ack subject of either form. [J-36]
@@ -71,10 +71,10 @@ func (c *Consumer) handleAck(m *Message) {
 	if !ok {
 		return
 	}
-	ahead := t.Stream > c.state.State().Delivered.Stream // never delivered, or not since a reset
+	undelivered := t.Stream > c.state.State().Delivered.Stream // never delivered, or not since a reset
 	switch p := m.Payload; {
 	case len(p) == 0, string(p) == "+ACK", string(p) == "+OK":
-		if ahead {
+		if undelivered {
 			c.confirmIfGone(t.Stream, m.Reply)
 			return
 		}
@@ -84,13 +84,13 @@ func (c *Consumer) handleAck(m *Message) {
 	case bytes.HasPrefix(p, ackWork):
 		c.extendAckWait(t)
 	case bytes.HasPrefix(p, ackTerm):
-		if ahead {
+		if undelivered {
 			c.confirmIfGone(t.Stream, m.Reply)
 			return
 		}
 		c.term(t, string(bytes.TrimSpace(p[len(ackTerm):])))
 	case bytes.HasPrefix(p, ackNext):
-		if !ahead {
+		if !undelivered {
 			c.ack(t)
 		}
 		pull := *m
@@ -101,19 +101,20 @@ func (c *Consumer) handleAck(m *Message) {
 	}
 	c.noteActivity()
 	if len(m.Reply) > 0 {
-		c.stream.Confirm(m.Reply)
+		c.stream.ConfirmAck(m.Reply)
 	}
 }
 
-// confirmIfGone confirms the acknowledgement of a message that is not delivered, if the stream no longer
-// has it: it cannot come again. Any other gets no response, since it is still to be delivered.
+// confirmIfGone confirms the acknowledgement of an undelivered message if the stream no longer has it,
+// since it can never be delivered. Other undelivered messages get no response, because they will still
+// be delivered.
 func (c *Consumer) confirmIfGone(seq uint64, reply []byte) {
 	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
-		c.stream.Confirm(reply)
+		c.stream.ConfirmAck(reply)
 	}
 }
 
-// acksAll reports whether an acknowledgement is for everything before it too.
+// acksAll reports whether an acknowledgement also covers all earlier messages.
 func (c *Consumer) acksAll() bool {
 	return c.cfg.AckPolicy == api.AckAll || c.cfg.AckPolicy == api.AckFlowControl
 }
@@ -226,7 +227,7 @@ func nakDelay(arg []byte) time.Duration {
 	return d
 }
 
-// extendAckWait starts the ack wait of a message again.
+// extendAckWait restarts the ack wait of a message.
 func (c *Consumer) extendAckWait(t AckTokens) {
 	if _, ok := c.state.State().GetPending(t.Stream); !ok {
 		return

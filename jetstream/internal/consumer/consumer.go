@@ -22,21 +22,21 @@ type Consumer struct {
 	resume  uint64 // last_per_subject: ordinary delivery starts after this sequence
 	address string // see ackAddresses
 
-	cfg     *api.ConsumerConfig
-	state   store.Consumer
-	filter  *store.Filter
-	subs    []*core.Subscription
-	sample  int // percent of acknowledgements published as metrics
-	unacked int // how many deliveries may wait for acknowledgement, 0 for any number
+	cfg           *api.ConsumerConfig
+	state         store.Consumer
+	filter        *store.Filter
+	subs          []*core.Subscription
+	sample        int // percent of acknowledgements published as metrics
+	maxAckPending int // how many deliveries may wait for acknowledgement, 0 for any number
 
 	next    uint64 // the next sequence to look at
-	last    lastOnes
+	last    lastSeqs
 	pending pendingCount
 	closed  bool
 	stored  bool // the state is in the stream's store in spite of mem_storage
-	moving  bool // both folders may have its metadata: an update has changed whether it is passing
+	moving  bool // both directories may have its metadata, because an update has changed isPassing
 
-	// Runnable is set by the stream while the consumer is in its list of those to run.
+	// Runnable is set by the stream while the consumer is in its run queue.
 	Runnable bool
 
 	redelivery redelivery
@@ -48,7 +48,7 @@ type Consumer struct {
 	idle             clock.Timer // inactivity
 	used             int64       // time of last use, Unix nanoseconds
 	pause            clock.Timer // automatic resume
-	again            clock.Timer // retry after a failed read
+	readRetry        clock.Timer // retry after a failed read
 	record           store.Record
 	text, wire       []byte // scratch
 }
@@ -82,7 +82,7 @@ func (c *Consumer) Rewind() {
 // resumeFromState takes the position from the state.
 func (c *Consumer) resumeFromState() {
 	c.next, c.pending = c.Next(), pendingCount{}
-	c.findLastOnes()
+	c.findLastSeqs()
 }
 
 // openState opens the state: with the stream's messages, or in memory.
@@ -101,9 +101,9 @@ func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 	if err != nil {
 		return err
 	}
-	c.cfg, c.sample, c.unacked = cfg, sample, cfg.MaxAckPending
-	if c.unacked < 0 {
-		c.unacked = c.env.MaxAckPending() // unlimited means the server's or account's limit
+	c.cfg, c.sample, c.maxAckPending = cfg, sample, cfg.MaxAckPending
+	if c.maxAckPending < 0 {
+		c.maxAckPending = c.env.MaxAckPending() // unlimited means the server's or account's limit
 	}
 	c.filter = store.NewFilter(cfg.Filters()...)
 	c.pending = pendingCount{}
@@ -118,7 +118,8 @@ func filtersOrAll(cfg *api.ConsumerConfig) []string {
 	return []string{">"}
 }
 
-// Advise publishes that the consumer was created or deleted.
+// Advise publishes the advisory that the consumer was created or deleted. past is the subject token,
+// such as "DELETED", and action the advisory's field, such as "delete".
 func (c *Consumer) Advise(past, action string) {
 	if c.cfg.Direct {
 		return
@@ -161,5 +162,5 @@ func timeOrNil(t time.Time) *time.Time {
 	return &t
 }
 
-// Copying reports whether a consumer feeds another stream.
+// Copying reports whether a consumer feeds a mirror or source.
 func Copying(c *api.ConsumerConfig) bool { return c.Direct || c.Sourcing }

@@ -47,9 +47,9 @@ type delivery struct {
 	count uint64 // 1 for the first time
 }
 
-// mustBeAgreed reports whether a delivery must be replicated before it is sent: redeliveries carry
+// needsCommit reports whether a delivery must be replicated before it is sent: redeliveries carry
 // their count, and max_deliver limits it.
-func (c *Consumer) mustBeAgreed(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
+func (c *Consumer) needsCommit(d delivery) bool { return d.count > 1 || c.cfg.MaxDeliver > 0 }
 
 // Deliver delivers up to budget messages and reports whether there may be more.
 func (c *Consumer) Deliver(budget int) (more bool) {
@@ -88,7 +88,7 @@ func (c *Consumer) canDeliver() bool {
 
 // isStalled reports whether max_ack_pending blocks new deliveries. [J-42]
 func (c *Consumer) isStalled() bool {
-	return c.unacked > 0 && c.cfg.AckPolicy != api.AckNone && c.state.State().NumPending() >= c.unacked
+	return c.maxAckPending > 0 && c.cfg.AckPolicy != api.AckNone && c.state.State().NumPending() >= c.maxAckPending
 }
 
 // loadNext loads the next message into c.record: a redelivery if one is due, otherwise the stream's
@@ -122,13 +122,13 @@ func (c *Consumer) loadNext() (delivery, bool) {
 	}
 }
 
-// readAgain is the wait before a failed read is retried.
-const readAgain = time.Second
+// readRetryDelay is the wait before a failed read is retried.
+const readRetryDelay = time.Second
 
-// retryRead wakes the consumer after readAgain. It is for messages that exist but could not be
+// retryRead wakes the consumer after readRetryDelay. It is for messages that exist but could not be
 // read, for example for lack of file descriptors.
 func (c *Consumer) retryRead() {
-	c.env.Clock.SetBefore(&c.again, c.env.Clock.Now()+int64(readAgain))
+	c.env.Clock.SetBefore(&c.readRetry, c.env.Clock.Now()+int64(readRetryDelay))
 }
 
 // peekNext loads the stream's next message without advancing the consumer.

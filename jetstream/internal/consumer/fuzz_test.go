@@ -8,8 +8,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// A pull asks for one message at least, and reading it never fails but with an
-// error.
+// A parsed pull asks for at least one message, and only a JSON body can be invalid.
 func FuzzPull(f *testing.F) {
 	for _, s := range []string{"", "5", "-1", "{}", `{"batch":10,"expires":1000,"no_wait":true,"max_bytes":3}`, `{"batch":"x"}`, "{", " 7 ", "99999999999999999999", `{"batch":-9223372036854775808}`} {
 		f.Add([]byte(s))
@@ -25,8 +24,7 @@ func FuzzPull(f *testing.F) {
 	})
 }
 
-// The numbers of an ack subject are those that the consumer has written, and
-// nothing else is taken for one.
+// The numbers of an ack subject survive a round trip, and arbitrary input does not panic.
 func FuzzAckSubject(f *testing.F) {
 	f.Add("S", "C", uint64(1), uint64(2), uint64(3), int64(4), uint64(5), []byte("$JS.ACK.S.C.1.2.3.4.5"))
 	f.Add("a-b", "x_y", ^uint64(0), uint64(0), uint64(7), int64(-1), uint64(0), []byte("$JS.ACK.S.C.1.2.3.x.5"))

@@ -52,8 +52,7 @@ func (i *Interest) FarInterestChanged(account, subject string) {
 	}
 }
 
-// consumers returns those that send to a subject of an account, or to any if that is
-// empty.
+// consumers returns an account's push consumers that deliver to subject, or all of them if subject is empty.
 func (i *Interest) consumers(account, subject string) (list []*Consumer) {
 	i.mu.RLock()
 	defer i.mu.RUnlock()

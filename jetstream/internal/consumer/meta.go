@@ -13,14 +13,14 @@ func (c *Consumer) Meta() *layout.ConsumerMeta {
 	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.start, Resume: c.resume, Config: c.cfg, Stored: c.stored}
 }
 
-// IsVolatile reports whether the consumer is in memory while its stream is on disk. On a stream with
-// several copies mem_storage does not have that effect: the next leader needs the consumer. A direct
-// consumer is always volatile: it has no metadata, so nothing would remove its state after a restart. [JC-52]
+// IsVolatile reports whether the consumer is in memory while its stream is on disk. On a replicated
+// stream mem_storage does not have that effect: the next leader needs the consumer. A direct consumer
+// is always volatile: it has no metadata, so nothing would remove its state after a restart. [JC-52]
 func (c *Consumer) IsVolatile() bool {
 	return (c.cfg.MemoryStorage || c.cfg.Direct) && c.env.Dir != "" && !c.stored
 }
 
-// StoreState puts a volatile consumer into the store of its stream, which is about to get copies.
+// StoreState puts a volatile consumer into the store of its stream, which is about to be replicated.
 func (c *Consumer) StoreState() error {
 	if !c.IsVolatile() {
 		return nil
@@ -34,9 +34,9 @@ func (c *Consumer) StoreState() error {
 	return c.saveFirst(&was)
 }
 
-// saveFirst stores a consumer's first state and its metadata. A state that a former consumer of the
-// name has left on disk is replaced before the metadata is written: after a crash in between, the new
-// consumer would go on where the former one ended, and skip messages. [J-73]
+// saveFirst stores a consumer's first state and its metadata. A state that an earlier consumer of the
+// same name has left on disk is replaced before the metadata is written: after a crash in between, the
+// new consumer would continue where the earlier one ended, and skip messages. [J-73]
 func (c *Consumer) saveFirst(st *store.ConsumerState) error {
 	found := c.state.State().Delivered != store.SeqPair{}
 	c.propose(Change{Kind: Reset, State: st})
@@ -57,13 +57,14 @@ func (c *Consumer) FitReplicas(stream *api.StreamConfig) error {
 	}
 	next := *c.cfg
 	next.Replicas = stream.Replicas
-	c.cfg = &next // it has to fit, saved or not
+	c.cfg = &next // it must match the stream even if saving fails
 	return c.saveMeta()
 }
 
-// RemoveMeta removes what is stored about the consumer, unless it has ended: its name may be another's.
+// RemoveMeta removes what is stored about the consumer, unless it is closed: another consumer may have
+// its name by then.
 func (c *Consumer) RemoveMeta() error {
-	if c.closed || !c.survivesRestart() && !c.leavesNote() {
+	if c.closed || !c.survivesRestart() && !c.savesVolatileMeta() {
 		return nil
 	}
 	if err := c.finishMove(); err != nil {
@@ -77,15 +78,15 @@ func (c *Consumer) survivesRestart() bool {
 	return c.env.Dir != "" && !c.IsVolatile()
 }
 
-// leavesNote reports whether an in-memory consumer saves its metadata anyway, so that after a
+// savesVolatileMeta reports whether an in-memory consumer saves its metadata anyway, so that after a
 // restart its interest stream releases the messages that it retained.
-func (c *Consumer) leavesNote() bool {
+func (c *Consumer) savesVolatileMeta() bool {
 	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
 
 // saveMeta saves the consumer's metadata, if it needs any on disk.
 func (c *Consumer) saveMeta() error {
-	if !c.survivesRestart() && !c.leavesNote() {
+	if !c.survivesRestart() && !c.savesVolatileMeta() {
 		return nil
 	}
 	text, err := json.Marshal(c.Meta())
@@ -114,7 +115,8 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 // isPassing reports whether the consumer may be gone after a power cut.
 func (c *Consumer) isPassing() bool { return c.cfg.MemoryStorage || layout.Passing(c.cfg) }
 
-// finishMove removes the metadata from the folder that the configuration does not select, if it may be there.
+// finishMove removes the metadata from the directory that the configuration does not select, if it may
+// be there.
 func (c *Consumer) finishMove() error {
 	if !c.moving {
 		return nil

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// Names never denies a name that was added, also when it had no room to keep it.
+// MayHave is true for every name that was added, even after the set is full.
 func TestNamesDenyNoAddedName(t *testing.T) {
 	var names Names
 	for i := range 2 * maxNames {
 		name := strconv.Itoa(i)
 		if i < maxNames && names.MayHave(name) {
-			t.Fatalf("it has room, and may have %s before that is added", name)
+			t.Fatalf("the set is not full, but may have %s before it is added", name)
 		}
 		if names.Add(name); !names.MayHave(name) {
 			t.Fatalf("it denies %s", name)

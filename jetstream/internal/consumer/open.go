@@ -14,7 +14,7 @@ import (
 
 // New creates a consumer.
 func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
-	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stored: env.Copied && cfg.MemoryStorage && !cfg.Direct}
+	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stored: env.Replicated && cfg.MemoryStorage && !cfg.Direct}
 	c.start = c.startOf(cfg, &c.resume)
 	if err := c.prepare(cfg); err != nil {
 		return nil, err
@@ -23,7 +23,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 		return nil, err
 	}
 	c.next = c.start
-	c.findLastOnes()
+	c.findLastSeqs()
 	return c, c.begin()
 }
 
@@ -86,7 +86,7 @@ func (c *Consumer) resumeAndBegin() error {
 func (c *Consumer) begin() error {
 	c.idle.Fire = func(int64) { c.checkIdle() }
 	c.pause.Fire = func(int64) { c.endPause() }
-	c.again.Fire = func(int64) { c.stream.Wake(c) }
+	c.readRetry.Fire = func(int64) { c.stream.Wake(c) }
 	c.redelivery.begin(c)
 	c.pulls.begin(c)
 	c.push.begin(c)
@@ -104,11 +104,11 @@ func (c *Consumer) begin() error {
 // MessageKind is what a client sends to a consumer.
 type MessageKind uint8
 
-// The kinds.
+// The kinds of messages.
 const (
-	AckMessage  MessageKind = iota // an acknowledgement, on the ack subject of a delivery
-	PullMessage                    // a request for messages
-	FlowMessage                    // the answer to a request of flow control
+	ackMessage  MessageKind = iota // an acknowledgement, on the ack subject of a delivery
+	pullMessage                    // a request for messages
+	flowMessage                    // the response to a flow control request
 )
 
 // Message is one message for a consumer. Its slices are valid until the end of the
@@ -134,27 +134,27 @@ func (c *Consumer) subscribe() error {
 		return err
 	}
 	if c.cfg.AckPolicy != api.AckNone {
-		if err := errors.Join(listen(protocol.AckPrefix+plain+".*.*.*.*.*", AckMessage), listen(protocol.AckPrefix+full+".*.*.*.*.>", AckMessage)); err != nil {
+		if err := errors.Join(listen(protocol.AckPrefix+plain+".*.*.*.*.*", ackMessage), listen(protocol.AckPrefix+full+".*.*.*.*.>", ackMessage)); err != nil {
 			return err
 		}
 	}
 	if c.cfg.FlowControl {
-		if err := listen(api.FlowPrefix+c.address+".*", FlowMessage); err != nil {
+		if err := listen(api.FlowPrefix+c.address+".*", flowMessage); err != nil {
 			return err
 		}
 	}
-	return listen(api.Prefix+api.PullPrefix+plain, PullMessage)
+	return listen(api.Prefix+api.PullPrefix+plain, pullMessage)
 }
 
 // Handle processes an acknowledgement, a pull or a flow control reply.
 func (c *Consumer) Handle(m Message) {
 	switch {
 	case c.closed:
-	case m.Kind == AckMessage:
+	case m.Kind == ackMessage:
 		c.handleAck(&m)
-	case m.Kind == PullMessage:
+	case m.Kind == pullMessage:
 		c.handlePull(&m)
-	case m.Kind == FlowMessage:
+	case m.Kind == flowMessage:
 		c.handleFlow(&m)
 	}
 }
@@ -168,7 +168,7 @@ func (c *Consumer) Close() bool {
 	for _, sub := range c.subs {
 		c.env.Account.Unhandle(sub)
 	}
-	for _, t := range []*clock.Timer{&c.idle, &c.pause, &c.again} {
+	for _, t := range []*clock.Timer{&c.idle, &c.pause, &c.readRetry} {
 		c.env.Clock.Stop(t)
 	}
 	c.redelivery.stop(c)

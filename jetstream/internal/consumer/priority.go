@@ -24,14 +24,14 @@ func (n *pin) begin(c *Consumer) { n.idle.Fire = func(int64) { n.clear(c, "timeo
 
 func (n *pin) stop(c *Consumer) { c.env.Clock.Stop(&n.idle) }
 
-// leastUrgent is the last priority that a pull can have; the first is 0.
-const leastUrgent = 9
+// lowestPriority is the lowest priority that a pull can have; the highest is 0.
+const lowestPriority = 9
 
-// rank orders the pulls of a prioritized consumer. One that names no group, because it is
-// a number or empty, comes after all that do.
+// rank orders the pulls of a prioritized consumer. A pull without a group, whose body is a number or
+// empty, ranks after all others.
 func (p *pull) rank() int {
 	if p.Group == "" {
-		return leastUrgent + 1
+		return lowestPriority + 1
 	}
 	return p.Priority
 }
@@ -44,7 +44,7 @@ func (c *Consumer) checkPriority(r *pullRequest) string {
 		return "400 Bad Request - Not a Overflow Priority consumer"
 	case p != api.PriorityPinned && r.ID != "":
 		return "400 Bad Request - Not a Pinned Client Priority consumer"
-	case r.Priority < 0 || r.Priority > leastUrgent:
+	case r.Priority < 0 || r.Priority > lowestPriority:
 		return "400 Bad Request - Priority must be between 0 and 9"
 	case p == api.PriorityNone:
 		return ""
@@ -73,7 +73,7 @@ func (q *pulls) eligible(c *Consumer, p *pull) bool {
 	return true
 }
 
-// noteRequest notes that the pinned client has asked.
+// noteRequest restarts the pin's timeout if p is from the pinned client.
 func (n *pin) noteRequest(c *Consumer, p *pull) {
 	if n.id != "" && p.ID == n.id && c.cfg.PinnedTTL > 0 {
 		c.env.Clock.Set(&n.idle, store.Later(c.env.Clock.Now(), c.cfg.PinnedTTL))
@@ -83,7 +83,7 @@ func (n *pin) noteRequest(c *Consumer, p *pull) {
 // markMessage adds the pin id to the header of a delivery, and returns the id: a new one if this
 // message pins the client, "" if nobody is pinned.
 func (n *pin) markMessage(c *Consumer, p *pull, header []byte) (id string, marked []byte) {
-	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" { // a pull that is a number names no group
+	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" { // a pull whose body is a number has no group
 		return "", header
 	}
 	if id = n.id; id == "" {
@@ -128,7 +128,7 @@ func (n *pin) clear(c *Consumer, reason string) {
 	c.stream.Wake(c)
 }
 
-// advise publishes the advisory.
+// advise publishes a pinned or unpinned advisory.
 func (n *pin) advise(c *Consumer, subj, typ, id, reason string) {
 	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
 		return &events.PinAdvisory{

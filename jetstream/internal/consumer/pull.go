@@ -29,9 +29,9 @@ type pullRequest struct {
 	MinAcks    uint64        `json:"min_ack_pending"`
 }
 
-// shortestPullBeat is the least time between a pull's heartbeats. With a nanosecond the stream would
+// minPullHeartbeat is the minimum time between a pull's heartbeats. With a nanosecond the stream would
 // do nothing else.
-const shortestPullBeat = 10 * time.Millisecond
+const minPullHeartbeat = 10 * time.Millisecond
 
 // pull is a request that waits for messages.
 type pull struct {
@@ -72,7 +72,7 @@ func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 		err = json.Unmarshal(body, &r)
 		var typ *json.UnmarshalTypeError
 		if errors.As(err, &typ) {
-			typ.Struct = "JSApiConsumerGetNextRequest" // as the reference calls it
+			typ.Struct = "JSApiConsumerGetNextRequest" // its name in nats-server's error text
 		}
 	default:
 		if n, e := strconv.Atoi(string(body)); e == nil {
@@ -109,7 +109,7 @@ func (c *Consumer) handlePull(m *Message) {
 		return
 	}
 	if r.Heartbeat > 0 {
-		r.Heartbeat = max(r.Heartbeat, shortestPullBeat)
+		r.Heartbeat = max(r.Heartbeat, minPullHeartbeat)
 	}
 	p := &pull{pullRequest: r, reply: bytes.Clone(m.Reply), left: r.Batch, bytes: r.MaxBytes}
 	if r.Expires != 0 {
@@ -146,7 +146,7 @@ func (c *Consumer) checkNoWait(r *pullRequest) string {
 	return ""
 }
 
-// numRequested returns how many messages are asked for already.
+// numRequested returns how many messages the waiting pulls still request.
 func (q *pulls) numRequested() uint64 {
 	n := uint64(0)
 	for _, p := range q.list {
@@ -240,7 +240,7 @@ func (q *pulls) send(c *Consumer, d delivery) {
 		c.finishPull(p, "409 Message Size Exceeds MaxBytes")
 		return
 	}
-	if !c.stream.Deliver(c.mustBeAgreed(d), p.reply, reply, c.record.Subject, header, payload) {
+	if !c.stream.Deliver(c.needsCommit(d), p.reply, reply, c.record.Subject, header, payload) {
 		q.remove(i) // the requester is gone; the next pull gets the message [J-40]
 		return
 	}
@@ -263,7 +263,7 @@ func (q *pulls) send(c *Consumer, d delivery) {
 	}
 }
 
-// remove takes a pull out.
+// remove removes the pull at index i.
 func (q *pulls) remove(i int) {
 	q.noteChange()
 	copy(q.list[i:], q.list[i+1:])
@@ -354,15 +354,15 @@ func (q *pulls) end(c *Consumer, line string, pending bool) {
 	q.list = nil
 }
 
-// noteChange reports that a pull has come or gone, if anybody watches.
+// noteChange reports to Env.PullsChanged, if set, that a pull was added or removed.
 func (q *pulls) noteChange() {
 	if changed := q.env.PullsChanged; changed != nil {
 		changed()
 	}
 }
 
-// EachLongPull calls f with the reply subject, which is immutable, of each pull that was waiting at
-// the last call already. It reports whether there are newer ones. [JC-52]
+// EachLongPull calls f with the reply subject, which is immutable, of each pull that was already
+// waiting at the previous call. It reports whether there are newer ones. [JC-52]
 func (c *Consumer) EachLongPull(f func(reply []byte)) (newer bool) {
 	for _, p := range c.pulls.list {
 		if p.seen {

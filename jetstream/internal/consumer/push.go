@@ -26,11 +26,11 @@ type push struct {
 	allowed int64       // Unix nanoseconds until which the rate limit is used up
 
 	// Flow control.
-	window   int
-	out      int    // bytes sent and not confirmed
-	asked    string // subject of the open request, "" for none
-	askedFor int    // bytes that its answer confirms
-	askedAt  uint64 // the last consumer sequence then
+	window       int
+	out          int    // bytes sent and not confirmed
+	request      string // subject of the open request, "" for none
+	requestBytes int    // bytes that its response confirms
+	requestSeq   uint64 // the last consumer sequence then
 }
 
 func (p *push) begin(c *Consumer) {
@@ -71,7 +71,7 @@ func (p *push) checkInterest() {
 	}
 	p.bound = bound
 	if bound {
-		p.out, p.asked = 0, ""
+		p.out, p.request = 0, ""
 		p.armHeartbeat()
 		c.stream.Wake(c)
 	}
@@ -92,25 +92,25 @@ func (p *push) heartbeat() {
 		return
 	}
 	stalled := ""
-	if p.isWindowFull() || p.answersAreAcks() {
-		stalled = p.asked
+	if p.isWindowFull() || p.responsesAreAcks() {
+		stalled = p.request
 	}
 	p.c.sendHeartbeat(p.subject, stalled)
-	p.askedAt = 0 // the last request may have been lost with a link
+	p.requestSeq = 0 // the last request may have been lost with a link
 	p.requestAcks()
 }
 
 // isWindowFull reports whether flow control holds the consumer back.
 func (p *push) isWindowFull() bool { return p.c.cfg.FlowControl && p.out >= p.window }
 
-// answersAreAcks reports whether the answers of flow control are acknowledgements. [J-106]
-func (p *push) answersAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
+// responsesAreAcks reports whether flow control responses are acknowledgements. [J-106]
+func (p *push) responsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
 // requestAcks sends a flow control request if its reply is the only way to get pending messages
 // acknowledged. No further delivery may come soon to trigger one, or be allowed before then.
 func (p *push) requestAcks() {
 	st := p.c.state.State()
-	if p.answersAreAcks() && p.asked == "" && st.NumPending() > 0 && p.askedAt != st.Delivered.Consumer {
+	if p.responsesAreAcks() && p.request == "" && st.NumPending() > 0 && p.requestSeq != st.Delivered.Consumer {
 		p.requestFlow()
 	}
 }
@@ -134,7 +134,7 @@ func (p *push) isTooEarly(size int) bool {
 	return false
 }
 
-// sendTime returns how long sending so many bytes takes at the rate limit, in
+// sendTime returns how long sending that many bytes takes at the rate limit, in
 // nanoseconds.
 func (p *push) sendTime(bytes int64) int64 {
 	return int64(float64(bytes*8) / float64(p.c.cfg.RateLimit) * float64(time.Second))
@@ -163,7 +163,7 @@ func (p *push) send(d delivery) bool {
 	if p.isTooEarly(size) {
 		return false
 	}
-	if !c.stream.Deliver(c.mustBeAgreed(d), p.subject, reply, c.record.Subject, header, payload) {
+	if !c.stream.Deliver(c.needsCommit(d), p.subject, reply, c.record.Subject, header, payload) {
 		p.bound = false
 		c.stream.Enqueue(p.checkInterest)
 		return false
@@ -181,7 +181,7 @@ func (p *push) send(d delivery) bool {
 // countSent adds a delivery to the window, and sends a flow control request if one is due.
 func (p *push) countSent(size int) {
 	p.out += size
-	if p.asked == "" && (p.out > p.window/2 || p.answersAreAcks() && 2*p.c.state.State().NumPending() >= p.c.unacked) {
+	if p.request == "" && (p.out > p.window/2 || p.responsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
 		p.requestFlow()
 	}
 }
@@ -193,22 +193,22 @@ func (p *push) requestFlow() {
 	for i := range id {
 		id[i] = letters[rand.IntN(len(letters))]
 	}
-	p.asked = api.FlowPrefix + p.c.address + "." + string(id[:])
-	p.askedFor, p.askedAt = p.out, p.c.state.State().Delivered.Consumer
-	p.c.stream.Send(p.subject, []byte(p.asked), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
+	p.request = api.FlowPrefix + p.c.address + "." + string(id[:])
+	p.requestBytes, p.requestSeq = p.out, p.c.state.State().Delivered.Consumer
+	p.c.stream.Send(p.subject, []byte(p.request), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
 }
 
-// handleFlow handles the answer to a flow control request.
+// handleFlow handles the response to a flow control request.
 func (c *Consumer) handleFlow(m *Message) {
 	p := &c.push
-	if p.asked == "" || string(m.Subject) != p.asked {
+	if p.request == "" || string(m.Subject) != p.request {
 		return
 	}
 	if c.cfg.AckPolicy == api.AckFlowControl {
 		c.flowAck(m.Header)
 	}
-	p.asked = ""
-	p.out = max(p.out-p.askedFor, 0)
+	p.request = ""
+	p.out = max(p.out-p.requestBytes, 0)
 	p.window = min(2*p.window, maxWindow)
 	c.stream.Wake(c)
 }

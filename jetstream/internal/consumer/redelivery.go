@@ -126,7 +126,7 @@ func (c *Consumer) giveUp(seq uint64) {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
 	})
 	c.stream.TraceSeq(events.MaxDeliveries, seq, c.name, n)
-	c.stream.Wake(c) // there is room for another one
+	c.stream.Wake(c) // max_ack_pending allows another delivery
 }
 
 // pick loads the next message that is to be delivered again.
@@ -152,7 +152,7 @@ func (r *redelivery) pick(c *Consumer) (delivery, bool) {
 }
 
 // countQueued returns how many messages are to be delivered again, without those that were
-// acknowledged while they waited for that.
+// acknowledged while they were queued.
 func (r *redelivery) countQueued(c *Consumer) (n uint64) {
 	for _, seq := range r.queue {
 		if _, ok := c.state.State().GetPending(seq); ok {

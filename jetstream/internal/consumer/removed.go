@@ -37,7 +37,7 @@ func (c *Consumer) wantsOnly(filter string) bool {
 // message that matches the filter, first is the stream's first. [jetstream-api.md 6.3]
 func (c *Consumer) NotePurge(filter string, left, first uint64) {
 	c.Recount()
-	c.ForgetGone()
+	c.ForgetDeleted()
 	switch {
 	case filter == "" || c.wantsOnly(filter):
 		c.skipRemoved(left)

@@ -5,10 +5,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 )
 
-// replay spaces messages as they were stored. [J-49]
+// replay spaces deliveries by the intervals at which the messages were stored. [J-49]
 type replay struct {
 	until  uint64 // the last message that is spaced; later ones are live
-	last   int64  // time of the message before, Unix nanoseconds
+	last   int64  // time of the previous message, Unix nanoseconds
 	sentAt int64
 	held   bool // the loaded message is not due yet
 	timer  clock.Timer

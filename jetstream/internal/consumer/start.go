@@ -31,7 +31,7 @@ func (c *Consumer) startOf(cfg *api.ConsumerConfig, resume *uint64) uint64 {
 	return first
 }
 
-// lastMatching returns the last message of any filter, the first of all if there is none.
+// lastMatching returns the sequence of the last message that matches f, or first if there is none.
 func (c *Consumer) lastMatching(f *store.Filter, first, last uint64) uint64 {
 	if len(f.Subjects()) == 0 {
 		return max(last, first)

@@ -25,13 +25,13 @@ type Stream interface {
 	// Propose applies a change to a consumer's state as part of this turn, and returns its count; see
 	// ChangeKind.
 	Propose(state store.Consumer, ch Change) (count uint64)
-	// SyncReusedName commits and syncs the turn so far, if the disk may still have the state of a
-	// former consumer under the name. found says that the store had one.
+	// SyncReusedName commits and syncs the turn so far, if the disk may still have the state of an
+	// earlier consumer with the same name. found is set if the store had such a state.
 	SyncReusedName(name string, found bool) error
 	// SaveConsumer writes or removes a consumer's metadata.
 	SaveConsumer(n layout.ConsumerNote) error
-	// Confirm sends an empty message when all changes of this turn are durable.
-	Confirm(reply []byte)
+	// ConfirmAck sends an empty message when all changes of this turn are durable.
+	ConfirmAck(reply []byte)
 	// Release removes a message that a consumer is done with, unless another one needs it. subj may be
 	// nil if it is not known.
 	Release(by *Consumer, seq uint64, subj []byte)
@@ -39,50 +39,50 @@ type Stream interface {
 	// position have changed.
 	ReleaseAll(filters []string)
 
-	// Send publishes a message and reports whether anybody gets it. shown is the
+	// Send publishes a message and reports whether it had a receiver. shown is the
 	// subject that the receiver sees, nil for to.
 	Send(to, reply, shown, header, payload []byte) bool
 	// Deliver is like Send for a stored message. If counts is set, the message is held until the
-	// copies of the stream have agreed on the delivery.
+	// stream's Raft group has committed the delivery.
 	Deliver(counts bool, to, reply, shown, header, payload []byte) bool
-	// Advise publishes an event; see advisory.Publish.
+	// Advise publishes an advisory; see events.Publish.
 	Advise(subj, typ string, body func(events.Advisory) any)
-	// TraceMessage reports what became of a traced message, see package lifecycle;
-	// TraceSeq does so when that is durable.
+	// TraceMessage reports a lifecycle event of a traced message; see events.Lifecycle. TraceSeq does
+	// so once the turn is durable.
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
 	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
 
 	// Receive queues a client's message for the consumer's Handle in the stream's next turn. It
-	// reports whether there was room.
+	// reports whether there was space.
 	Receive(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
 	// Enqueue runs fn in the stream's next turn.
 	Enqueue(fn func())
 	// Wake schedules the consumer's Deliver for the end of this turn or the next.
 	Wake(c *Consumer)
-	// Delete ends and deletes the consumer. After an error of the disk it goes on.
+	// Delete ends and deletes the consumer. After a disk error the consumer keeps running.
 	Delete(c *Consumer) error
 }
 
 // Env is what the consumers of one stream have in common. It is immutable.
 type Env struct {
-	Stream   string // its name
-	Created  time.Time
-	Account  *core.Account
-	Messages store.Stream
-	Clock    *clock.Clock
-	Log      core.Logger
-	FS       vfs.FS
-	Dir      string // the stream's folder, "" if it is in memory
-	Copied   bool   // other servers have copies of the stream
-	Interest *Interest
-	Traced   bool // lifecycle tracing is on, see package lifecycle
+	Stream     string // its name
+	Created    time.Time
+	Account    *core.Account
+	Messages   store.Stream
+	Clock      *clock.Clock
+	Log        core.Logger
+	FS         vfs.FS
+	Dir        string // the stream's directory, "" if it is in memory
+	Replicated bool   // the stream is replicated
+	Interest   *Interest
+	Traced     bool // lifecycle tracing is on; see events.Lifecycle
 
 	Domain        string
 	FullAddresses bool  // subjects of acknowledgements name domain and account
-	MaxPayload    int64 // the server's, in bytes
+	MaxPayload    int64 // the server's max_payload, in bytes
 	// MaxAckPending returns the server's or account's limit for consumers, 0 for none.
 	MaxAckPending func() int
-	// PullsChanged, unless nil, is called when a pull begins or ceases to wait. It must cost next to nothing.
+	// PullsChanged, unless nil, is called when a pull starts or stops waiting. It must be very cheap.
 	PullsChanged func()
 }
 
@@ -98,7 +98,7 @@ type Change struct {
 // ChangeKind is what a change does.
 type ChangeKind uint8
 
-// The changes.
+// The kinds of changes, with the fields of Change that each uses.
 const (
 	Deliver ChangeKind = iota // Delivery; Flag: no acknowledgement is expected
 	Ack                       // Seq; Flag: all below too. Counts 1 if anything was pending

@@ -18,8 +18,8 @@ type Advisory struct {
 	Domain string    `json:"domain,omitempty"`
 }
 
-// ConsumerAdvisory reports what was done to a consumer, or what became of a message.
-// Members that an event does not have are left out.
+// ConsumerAdvisory reports an action on a consumer or on one of its messages. Fields that do not apply
+// are omitted.
 type ConsumerAdvisory struct {
 	Advisory
 	Stream      string        `json:"stream"`
@@ -41,7 +41,7 @@ type PauseAdvisory struct {
 	Until    time.Time `json:"pause_until"` // zero for none
 }
 
-// PinAdvisory reports that a pull was pinned, or is not any more.
+// PinAdvisory reports that a client was pinned or unpinned.
 type PinAdvisory struct {
 	Advisory
 	Account  string `json:"account,omitempty"`
@@ -61,14 +61,14 @@ type BatchAdvisory struct {
 	Reason  string `json:"reason"`
 }
 
-// QuorumLostAdvisory reports that messages are damaged.
-type QuorumLostAdvisory struct {
+// MessagesLostAdvisory reports that messages were lost to damage on disk.
+type MessagesLostAdvisory struct {
 	Advisory
 	Stream string    `json:"stream"`
 	Lost   *api.Lost `json:"lost"`
 }
 
-// ElectionAdvisory reports who leads a stream or a consumer, or that nobody can. [JC-70] [JC-71]
+// ElectionAdvisory reports the new leader of a stream or consumer, or the loss of its quorum. [JC-70] [JC-71]
 type ElectionAdvisory struct {
 	Advisory
 	Account  string         `json:"account,omitempty"` // in the system account
@@ -78,7 +78,7 @@ type ElectionAdvisory struct {
 	Replicas []*api.Replica `json:"replicas"`
 }
 
-// AuditAdvisory describes an API call.
+// AuditAdvisory describes an API request.
 type AuditAdvisory struct {
 	Advisory
 	Server   string          `json:"server"`
@@ -88,7 +88,7 @@ type AuditAdvisory struct {
 	Response string          `json:"response"`
 }
 
-// StreamAdvisory describes what was done to a stream.
+// StreamAdvisory describes an action on a stream.
 type StreamAdvisory struct {
 	Advisory
 	Stream string `json:"stream"`
@@ -107,14 +107,14 @@ type SnapshotAdvisory struct {
 	Error  string           `json:"error,omitempty"`
 }
 
-// LimitAdvisory describes calls that were dropped.
+// LimitAdvisory reports API requests that were dropped.
 type LimitAdvisory struct {
 	Advisory
 	Server  string `json:"server"`
 	Dropped int    `json:"dropped"`
 }
 
-// DomainAdvisory reports who leads the list of streams. [JC-72]
+// DomainAdvisory reports the new meta leader. [JC-72]
 type DomainAdvisory struct {
 	Advisory
 	Leader   string         `json:"leader"` // its peer id

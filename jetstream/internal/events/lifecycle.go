@@ -1,5 +1,3 @@
-// Package lifecycle reports what becomes of traced messages after a stream has stored
-// them, where the server is configured to: trace { jetstream: lifecycle }.
 package events
 
 import (
@@ -12,19 +10,18 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// TraceHeader is the header of a stored message that remembers where its trace went, when the
-// server is configured to trace what becomes of messages: trace { jetstream: lifecycle }. It
-// never leaves the server: it is taken off whatever is sent to anybody but another stream of
-// the account, and not believed from anybody.
+// TraceHeader is the header of a stored message that holds its trace destination, if lifecycle tracing
+// is on. Clients never see it: it is stripped from everything except deliveries to another stream of
+// the account, and from what publishers send.
 const TraceHeader = "Midge-Trace-Dest"
 
-// SpanHeader remembers the stream's span in the same way, where spans are exported. [O-46]
-const SpanHeader = "Midge-Trace-Parent"
+// spanHeader holds the stream's span in the same way, if spans are exported. [O-46]
+const spanHeader = "Midge-Trace-Parent"
 
-// headerPrefix begins both.
-var headerPrefix = []byte("Midge-Trace-")
+// lifecycleHeaderPrefix is the common prefix of both headers.
+var lifecycleHeaderPrefix = []byte("Midge-Trace-")
 
-// What happens to a traced message after it was stored.
+// The types of lifecycle events: what can happen to a traced message after it is stored.
 const (
 	Deliver       = "deliver"
 	Redeliver     = "redeliver"
@@ -38,8 +35,8 @@ const (
 	Source        = "source"
 )
 
-// lifecycleEvent is one thing that became of a message.
-type lifecycleEvent struct {
+// lifecycleJSON is the JSON form of a lifecycle event.
+type lifecycleJSON struct {
 	Type       string    `json:"type"`
 	Time       time.Time `json:"ts"`
 	Account    string    `json:"acc"`
@@ -50,18 +47,18 @@ type lifecycleEvent struct {
 	Deliveries uint64    `json:"deliveries,omitempty"`
 }
 
-// StripHeader returns a header block as others see it.
+// StripHeader returns a header block without the lifecycle headers.
 func StripHeader(hdr []byte) []byte {
-	if len(hdr) == 0 || !bytes.Contains(hdr, headerPrefix) {
+	if len(hdr) == 0 || !bytes.Contains(hdr, lifecycleHeaderPrefix) {
 		return hdr
 	}
-	return protocol.AppendWithoutHeader(nil, protocol.AppendWithoutHeader(nil, hdr, TraceHeader), SpanHeader)
+	return protocol.AppendWithoutHeader(nil, protocol.AppendWithoutHeader(nil, hdr, TraceHeader), spanHeader)
 }
 
-// Remembers reports whether a header block says where the message's trace or its span went.
-func Remembers(hdr []byte) bool { return bytes.Contains(hdr, headerPrefix) }
+// HasLifecycleHeader reports whether a header block has a lifecycle header.
+func HasLifecycleHeader(hdr []byte) bool { return bytes.Contains(hdr, lifecycleHeaderPrefix) }
 
-// Lifecycle publishes the events of one stream.
+// Lifecycle publishes the lifecycle events of one stream.
 type Lifecycle struct {
 	Broker    *core.Broker
 	Account   *core.Account
@@ -69,8 +66,8 @@ type Lifecycle struct {
 	Publisher *core.Publisher
 }
 
-// Report sends what became of a message at a time, in Unix nanoseconds, to where its
-// trace went. consumer and deliveries are empty where no consumer has a part in it.
+// Report sends a lifecycle event to the message's trace destination. at is in Unix nanoseconds.
+// consumer and deliveries are zero for events without a consumer.
 func (r *Lifecycle) Report(what string, m *store.Record, consumer string, deliveries uint64, at int64) {
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
 	if len(dest) == 0 || !r.Account.HasInterest(dest) {
@@ -81,10 +78,10 @@ func (r *Lifecycle) Report(what string, m *store.Record, consumer string, delive
 		return
 	}
 	now := time.Unix(0, at).UTC()
-	text, err := json.Marshal(&lifecycleEvent{
+	text, err := json.Marshal(&lifecycleJSON{
 		Type: what, Time: now, Account: r.Account.Name(), Stream: r.Stream, Seq: m.Seq, Subject: string(m.Subject), Consumer: consumer, Deliveries: deliveries,
 	})
-	if err != nil { // texts and numbers have a JSON form
+	if err != nil { // never: strings and numbers always encode
 		return
 	}
 	body := block.AppendJSON([]byte(`{"server":`), r.Broker.NextSeq(), now)

@@ -8,10 +8,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// RememberSpan replaces the previous server's span in an exported message's header with the
+// WithSpanHeader replaces the previous server's span in an exported message's header with the
 // stream's. Later lifecycle events become its children, also after a restart and in a mirror.
 // [O-46]
-func RememberSpan(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent) []byte {
+func WithSpanHeader(hdr []byte, r *trace.Recorder, stored *trace.JetStreamEvent) []byte {
 	e := r.Export()
 	if e == nil {
 		return hdr

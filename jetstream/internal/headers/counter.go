@@ -7,10 +7,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// maxCounterDigits bounds what one message may ask to be computed.
+// maxCounterDigits bounds the size of a number, and so the work that one message can cause.
 const maxCounterDigits = 1 << 16
 
-// ParseCounter reads a whole number of any size.
+// ParseCounter parses a decimal integer of up to maxCounterDigits digits.
 func ParseCounter(text string) (*big.Int, bool) {
 	if len(text) > maxCounterDigits {
 		return nil, false
@@ -18,8 +18,8 @@ func ParseCounter(text string) (*big.Int, bool) {
 	return new(big.Int).SetString(text, 10)
 }
 
-// CheckIncrement returns why a message must not add to a counter of a stream, nil if it may, or does not want to.
-// [J-99]
+// CheckIncrement returns the error for a message whose increment is not allowed. It returns nil for a
+// valid increment, or for none. [J-99]
 func (h *Publish) CheckIncrement(c *api.StreamConfig, payload []byte) *api.Error {
 	if h.Increment == nil {
 		return nil
@@ -38,8 +38,8 @@ func (h *Publish) CheckIncrement(c *api.StreamConfig, payload []byte) *api.Error
 	return nil
 }
 
-// CounterIn reads the payload of a counter's message. [jetstream-api.md 8.9]
-func CounterIn(payload []byte) (*big.Int, bool) {
+// ParseCounterPayload parses the value in the payload of a counter message. [jetstream-api.md 8.9]
+func ParseCounterPayload(payload []byte) (*big.Int, bool) {
 	var body struct {
 		Value string `json:"val"`
 	}
@@ -49,10 +49,10 @@ func CounterIn(payload []byte) (*big.Int, bool) {
 	return ParseCounter(body.Value)
 }
 
-// GrowSource notes a source's total in what a counter's message has of its sources, a JSON object by
-// stream and subject. It returns the object as it is then, and by how much the source has grown, nil
-// if the object makes no sense.
-func GrowSource(text, stream, subject string, total *big.Int) (next string, grown *big.Int) {
+// UpdateCounterSource records a source's total in text, the value of a Nats-Counter-Sources header: a JSON
+// object by stream and subject. It returns the updated object and the difference from the previous
+// total, or nil if text is malformed.
+func UpdateCounterSource(text, stream, subject string, total *big.Int) (next string, grown *big.Int) {
 	sources := make(map[string]map[string]string)
 	if text != "" && json.Unmarshal([]byte(text), &sources) != nil {
 		return "", nil

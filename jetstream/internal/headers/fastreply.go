@@ -17,18 +17,18 @@ const (
 	FastPing
 )
 
-// FastReply is what the reply subject of a message says:
+// FastReply is the parsed reply subject of a message in a fast batch:
 //
 //	<prefix>.<id>.<flow>.<gap>.<seq>.<op>.$FI
 type FastReply struct {
 	ID   string
 	Flow uint64
-	Fail bool // on a gap
+	Fail bool // a gap ends the batch
 	Seq  uint64
 	Op   int
 }
 
-// ParseFast reads a reply subject.
+// ParseFast parses the reply subject of a message in a fast batch.
 func ParseFast(reply []byte) (r FastReply, ok bool) {
 	t := bytes.Split(bytes.TrimSuffix(reply, FastSuffix), []byte("."))
 	if len(t) < 6 {

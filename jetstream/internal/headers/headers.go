@@ -27,17 +27,17 @@ type Publish struct {
 	Schedule, ScheduleTarget, ScheduleSource, ScheduleTTL, ScheduleRollup, ScheduleZone   []byte
 	ScheduleNext, Scheduler                                                               []byte
 
-	RequestInfo bool // has one, which is not stored
+	RequestInfo bool // there is a Nats-Request-Info header, which is not stored
 	Status      bool // there is a status on the first line, which is not stored
 }
 
 // Parse reads a header block. The values are slices of it.
 func (h *Publish) Parse(hdr []byte) {
-	first, rest, _ := bytes.Cut(hdr, CRLF)
+	first, rest, _ := bytes.Cut(hdr, crlf)
 	h.Status = len(first) > len(api.HeaderVersion)
 	for len(rest) > 0 {
 		var line []byte
-		line, rest, _ = bytes.Cut(rest, CRLF)
+		line, rest, _ = bytes.Cut(rest, crlf)
 		if len(line) < 8 || line[0] != 'N' || string(line[:5]) != "Nats-" {
 			continue
 		}
@@ -57,8 +57,8 @@ func (h *Publish) Parse(hdr []byte) {
 	}
 }
 
-// CRLF ends a line.
-var CRLF = []byte("\r\n")
+// crlf ends a line.
+var crlf = []byte("\r\n")
 
 // field returns the field for a header name without "Nats-", nil if streams do not read it.
 func (h *Publish) field(name string) *[]byte {
@@ -113,7 +113,7 @@ func (h *Publish) field(name string) *[]byte {
 	return nil
 }
 
-// Expects reports whether any expectation is stated.
+// Expects reports whether any Nats-Expected header is set.
 func (h *Publish) Expects() bool {
 	return h.ExpectedStream != nil || h.ExpectedLast != nil || h.ExpectedLastSubject != nil || h.LastSubject != nil || h.ExpectedLastID != nil
 }
@@ -125,16 +125,16 @@ func (h *Publish) Scheduled() bool {
 
 // StripStatus removes what follows the version on the first line.
 func StripStatus(hdr []byte) []byte {
-	_, rest, _ := bytes.Cut(hdr, CRLF)
+	_, rest, _ := bytes.Cut(hdr, crlf)
 	return append([]byte(api.HeaderVersion+"\r\n"), rest...)
 }
 
-// DisableTrace returns the header block of a traced message with the sentinel in the place of
-// the trace's destination, which is the first one that it names: others are the sender's data.
+// DisableTrace returns the header block of a traced message with trace.DestDisabled in place of its
+// trace destination. Only the first destination header is replaced: any others are the sender's data.
 // [T-5]
 func DisableTrace(hdr []byte) []byte {
 	h := protocol.AppendReplacingHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
-	if _, traced := trace.Scan(h); traced { // by a line that is none to other readers
+	if _, traced := trace.Scan(h); traced { // by a malformed line that only trace.Scan takes for a header
 		h = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
 	}
 	return h
@@ -164,13 +164,13 @@ func ParseTTL(v []byte) (time.Duration, bool) {
 // AppendLinesWithout appends the lines of a header block that begin with none of
 // the prefixes, without the first line and the empty one at the end.
 func AppendLinesWithout(b, hdr []byte, prefixes [][]byte) []byte {
-	_, rest, _ := bytes.Cut(hdr, CRLF)
+	_, rest, _ := bytes.Cut(hdr, crlf)
 	for len(rest) > 0 {
 		var line []byte
-		line, rest, _ = bytes.Cut(rest, CRLF)
+		line, rest, _ = bytes.Cut(rest, crlf)
 		begins := func(p []byte) bool { return bytes.HasPrefix(line, p) }
 		if len(line) > 0 && !slices.ContainsFunc(prefixes, begins) {
-			b = append(append(b, line...), CRLF...)
+			b = append(append(b, line...), crlf...)
 		}
 	}
 	return b

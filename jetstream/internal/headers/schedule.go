@@ -17,7 +17,7 @@ type Schedule interface {
 // Once is a schedule with a single time.
 type Once struct{ at time.Time }
 
-// Every is a schedule with a period that begins when the last message was made.
+// Every is a schedule with a period that begins when it last fired.
 type Every struct{ every time.Duration }
 
 type cronSchedule struct{ cron cron.Schedule }
@@ -39,16 +39,16 @@ func (p cronSchedule) Next(t time.Time) time.Time { return p.cron.Next(t) }
 var (
 	errPattern = errors.New("schedule pattern is invalid")
 
-	// ErrZone reports a time zone that is not known.
+	// ErrZone reports an unknown time zone.
 	ErrZone = errors.New("schedule time zone is invalid")
 
 	cronParser = cron.NewParser(cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
 )
 
-// shortestEvery is the shortest period of a schedule.
-const shortestEvery = time.Second
+// minPeriod is the shortest period of a schedule.
+const minPeriod = time.Second
 
-// ParseSchedule reads when a schedule fires. zone is nil if none is named.
+// ParseSchedule parses the pattern of a schedule. zone is nil if none is named.
 func ParseSchedule(text string, zone []byte) (Schedule, error) {
 	location := time.UTC
 	if zone != nil {
@@ -71,7 +71,7 @@ func ParseSchedule(text string, zone []byte) (Schedule, error) {
 		return Once{at}, nil
 	case "@every":
 		d, err := time.ParseDuration(strings.TrimSpace(arg))
-		if err != nil || d < shortestEvery {
+		if err != nil || d < minPeriod {
 			return nil, errPattern
 		}
 		return Every{d}, nil

@@ -6,12 +6,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// notScheduled are the headers of a schedule that what it makes does not have.
+// notScheduled are the headers of a schedule that are removed from the messages it produces.
 var notScheduled = [][]byte{
 	[]byte("Nats-Schedule"), []byte("Nats-Expected-"), []byte("Nats-Msg-Id:"), []byte("Nats-TTL:"), []byte("Nats-Rollup:"),
 }
 
-// Scheduled returns the header block of a message that a schedule makes.
+// Scheduled returns the header block of a message that a schedule produces.
 func Scheduled(from []byte, scheduler string, next time.Time, h *Publish) []byte {
 	b := append([]byte{}, api.HeaderVersion+"\r\n"...)
 	b = AppendLinesWithout(b, from, notScheduled)
@@ -21,12 +21,12 @@ func Scheduled(from []byte, scheduler string, next time.Time, h *Publish) []byte
 	} else {
 		b = next.UTC().AppendFormat(b, time.RFC3339Nano)
 	}
-	b = append(b, CRLF...)
+	b = append(b, crlf...)
 	if h.ScheduleTTL != nil {
-		b = append(append(append(b, "Nats-TTL: "...), h.ScheduleTTL...), CRLF...)
+		b = append(append(append(b, "Nats-TTL: "...), h.ScheduleTTL...), crlf...)
 	}
 	if h.ScheduleRollup != nil {
 		b = append(b, "Nats-Rollup: sub\r\n"...)
 	}
-	return append(b, CRLF...)
+	return append(b, crlf...)
 }

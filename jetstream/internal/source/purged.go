@@ -14,27 +14,27 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A marker that purges a subject may expire in the origin before a copy that was away has seen it.
-// Its only trace is then a missing sequence, and the purged messages stay here. So a copy that
-// obeys markers asks on its return which subjects the origin still has, and logs those that exist
-// only here. [J-94] [J-97]
+// A marker that purges a subject may expire in the origin before a disconnected mirror or source has
+// seen it. Its only trace is then a missing sequence, and the purged messages stay here. So a stream
+// that obeys markers asks, when it reconnects, which subjects the origin still has, and logs those that
+// exist only here. [J-94] [J-97]
 //
 // It purges nothing by itself: the origin may as well have lost its disk, and then this is
 // the last copy.
 
-// absence is the state of that check.
-type absence struct {
-	call    originRequest // awaits its answer
-	seq     uint64        // what the copy had then
-	pending uint64        // messages behind it that the origin had
+// purgeCheck is the state of the check for missed purges.
+type purgeCheck struct {
+	request originRequest // the pending STREAM.INFO request
+	seq     uint64        // the last origin sequence stored here at that time
+	pending uint64        // messages after seq that the origin had
 }
 
 const (
-	shortestMarker = time.Second // no marker expires before
-	maxCompared    = 100_000     // subjects, as many as an answer has
+	minMarkerTTL = time.Second // the minimum TTL of a marker
+	maxCompared  = 100_000     // subjects; the most that one response holds
 )
 
-// originStream is what is read of the answer to STREAM.INFO.
+// originStream holds the relevant fields of the response to STREAM.INFO.
 type originStream struct {
 	Error  *api.Error `json:"error"`
 	Config struct {
@@ -53,10 +53,10 @@ type originStream struct {
 	} `json:"state"`
 }
 
-// lookForPurged asks what became of the origin while nothing was copied.
-func (src *Source) lookForPurged(pending uint64) {
+// checkForPurges starts the check for subjects that the origin purged while sourcing was interrupted.
+func (src *Source) checkForPurges(pending uint64) {
 	c := src.stream.Config()
-	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || src.env.Clock.Now()-src.sourced < int64(shortestMarker) {
+	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || src.env.Clock.Now()-src.sourced < int64(minMarkerTTL) {
 		return
 	}
 	for _, m := range src.maps {
@@ -64,49 +64,49 @@ func (src *Source) lookForPurged(pending uint64) {
 			return
 		}
 	}
-	if src.absence.call.sub == nil { // else an earlier question is still open
-		src.absence.seq, src.absence.pending = src.seq, pending
+	if src.purgeCheck.request.sub == nil { // otherwise an earlier request is still pending
+		src.purgeCheck.seq, src.purgeCheck.pending = src.seq, pending
 	}
-	src.askForSubjects("")
+	src.requestSubjects("")
 }
 
-// askForSubjects asks for the origin's state, with the subjects that a filter matches.
-func (src *Source) askForSubjects(filter string) {
-	src.endAbsence()
+// requestSubjects asks for the origin's state, with the subjects that a filter matches.
+func (src *Source) requestSubjects(filter string) {
+	src.endPurgeCheck()
 	var body []byte
 	if filter != "" {
-		body, _ = json.Marshal(&api.StreamInfoRequest{SubjectsFilter: filter}) // a text has a JSON form
+		body, _ = json.Marshal(&api.StreamInfoRequest{SubjectsFilter: filter}) // a string always encodes
 	}
 	id := nuid.Next()
 	sub, err := src.handleWith("$JSC.R."+id, id, true)
 	if err != nil {
 		return // never: the subject is valid
 	}
-	src.absence.call = originRequest{id, sub}
+	src.purgeCheck.request = originRequest{id, sub}
 	src.sendRequest("STREAM.INFO."+src.config.Name, []byte("$JSC.R."+id), body)
 }
 
-func (src *Source) endAbsence() {
-	if src.absence.call.sub != nil {
-		src.env.Account.Unhandle(src.absence.call.sub)
+func (src *Source) endPurgeCheck() {
+	if src.purgeCheck.request.sub != nil {
+		src.env.Account.Unhandle(src.purgeCheck.request.sub)
 	}
-	src.absence.call = originRequest{}
+	src.purgeCheck.request = originRequest{}
 }
 
-// compareSubjects handles the answer to askForSubjects.
+// compareSubjects handles the response to requestSubjects.
 func (src *Source) compareSubjects(body []byte) {
 	var is originStream
 	if err := json.Unmarshal(body, &is); err != nil {
 		return
 	}
-	src.endAbsence()
-	missed := is.State.LastSeq - min(src.absence.seq+src.absence.pending, is.State.LastSeq)
+	src.endPurgeCheck()
+	missed := is.State.LastSeq - min(src.purgeCheck.seq+src.purgeCheck.pending, is.State.LastSeq)
 	c := &is.Config
 	if is.Error != nil || missed == 0 || c.Retention != api.LimitsRetention || !c.AllowRollup || !c.AllowMsgTTL {
 		return
 	}
 	if is.State.NumSubjects > 0 && is.State.Subjects == nil {
-		src.askForSubjects(">")
+		src.requestSubjects(">")
 		return
 	}
 	if gone, ok := src.findGone(&is); !ok {
@@ -119,8 +119,8 @@ func (src *Source) compareSubjects(body []byte) {
 	}
 }
 
-// findGone returns the subjects that only the copy has, and that no limit can have taken
-// from the origin. It reports false if there are too many to tell.
+// findGone returns the subjects that only this stream has, and that no limit can have removed from the
+// origin. It reports false if there are too many to tell.
 func (src *Source) findGone(is *originStream) (list []string, ok bool) {
 	if is.State.NumSubjects > len(is.State.Subjects) {
 		return nil, false
@@ -140,7 +140,7 @@ func (src *Source) findGone(is *originStream) (list []string, ok bool) {
 		}
 		at := src.originSeq(&rec)
 		switch {
-		case at == 0, at > src.absence.seq: // of somebody else, or newer than the answer
+		case at == 0, at > src.purgeCheck.seq: // not from this origin, or newer than the response
 		case c.MaxAge > 0 && (!src.mirror || rec.Time+int64(c.MaxAge) <= src.env.Clock.Now()): // a source does not know how old it was
 		case (c.MaxMsgs > 0 || c.MaxBytes > 0) && at < is.State.FirstSeq:
 		case protocol.HeaderValue(rec.Header, "Nats-TTL") != nil:

@@ -15,9 +15,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Readers deletes durable consumers at origins that no copy of an account uses any more. An origin
-// keeps messages for such a consumer, so it must be deleted with its copy, even if the origin
-// cannot be reached just then: pending deletions are kept in a file.
+// Readers deletes durable consumers at origins that none of an account's mirrors and sources uses any
+// more. An origin keeps messages for such a consumer, so it must be deleted with its mirror or source,
+// even if the origin cannot be reached just then: pending deletions are kept in a file.
 //
 // A memory stream ends with its server, which may stop without warning. So its consumers are in the
 // file from the beginning.
@@ -29,13 +29,13 @@ type Readers struct {
 
 	mu      sync.Mutex // guards the fields below
 	loaded  bool
-	begun   bool           // all existing copies have registered their consumers
+	begun   bool           // all existing mirrors and sources have registered their consumers
 	users   map[string]int // how many use each consumer, by its key
-	list    []*reader      // the file's contents: to be deleted if no copy uses them
+	list    []*reader      // the file's contents: to be deleted if no mirror or source uses them
 	publish *core.Publisher
 }
 
-// ReadersFile keeps a text across restarts. Load returns an empty one if nothing was saved.
+// ReadersFile persists the pending deletions. Load returns no bytes if nothing was saved.
 type ReadersFile interface {
 	Load() ([]byte, error)
 	Save(text []byte) error
@@ -43,20 +43,20 @@ type ReadersFile interface {
 
 // reader is a durable consumer at an origin.
 type reader struct {
-	API      string            `json:"api"` // begins the subjects of calls to the origin
+	API      string            `json:"api"` // subject prefix of the origin's API
 	Stream   string            `json:"stream"`
 	Name     string            `json:"name"`
 	Metadata map[string]string `json:"metadata"` // distinguishes it from consumers that others have made
 
-	next   time.Time // to ask
-	wait   time.Duration
-	sub    *core.Subscription // to the answer of the last call, nil for none
-	answer chan *readerResponse
-	bound  int  // how often somebody else was found to use it
-	logged bool // the log says that it is still to be deleted
+	next     time.Time // when to send the next request
+	wait     time.Duration
+	sub      *core.Subscription // for the response to the last request, nil for none
+	response chan *readerResponse
+	bound    int  // how often another client was found bound to it
+	logged   bool // its pending deletion has been logged
 }
 
-// readerResponse is what is read of the answers to CONSUMER.INFO and CONSUMER.DELETE.
+// readerResponse holds the relevant fields of the responses to CONSUMER.INFO and CONSUMER.DELETE.
 type readerResponse struct {
 	Error     *api.Error `json:"error"`
 	Success   bool       `json:"success"`
@@ -72,7 +72,7 @@ const (
 	maxBound   = 10
 )
 
-// NewReaders returns the readers of an account's copies.
+// NewReaders returns the readers of an account's mirrors and sources.
 func NewReaders(account *core.Account, b *core.Broker, file ReadersFile) *Readers {
 	return &Readers{account: account, log: b.Log(), file: file, publish: b.NewPublisher(core.KindJetStream), users: make(map[string]int)}
 }
@@ -93,7 +93,7 @@ func (r *Readers) loadLocked() {
 		r.log.Errorf("JetStream account %q: the list of consumers to delete at other streams cannot be read: %v", r.account.Name(), err)
 	}
 	r.list = slices.DeleteFunc(r.list, func(e *reader) bool { return e == nil })
-	if err == nil && len(text) > 0 && len(r.list) == 0 { // as earlier versions have left it
+	if err == nil && len(text) > 0 && len(r.list) == 0 { // earlier versions leave an empty list in the file
 		r.saveLocked()
 	}
 }
@@ -111,7 +111,7 @@ func (r *Readers) saveLocked() {
 	}
 }
 
-// addUser records that a copy uses a consumer. A copy on disk is found again after a restart, so
+// addUser records that a mirror or source uses a consumer. A file stream is found again after a restart, so
 // its consumer is taken out of the file.
 func (r *Readers) addUser(e *reader, onDisk bool) {
 	r.mu.Lock()
@@ -124,7 +124,7 @@ func (r *Readers) addUser(e *reader, onDisk bool) {
 	}
 }
 
-// scheduleDeletion records that a consumer is to be deleted when no copy uses it.
+// scheduleDeletion records that a consumer is to be deleted when no mirror or source uses it.
 func (r *Readers) scheduleDeletion(e *reader) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -141,7 +141,7 @@ func (r *Readers) scheduleDeletion(e *reader) {
 	r.saveLocked()
 }
 
-// removeUser records that a copy no longer uses a consumer, and reports whether it was the last.
+// removeUser records that a mirror or source no longer uses a consumer, and reports whether it was the last.
 func (r *Readers) removeUser(e *reader) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,7 +169,7 @@ func (r *Readers) giveUpLocked(i int, why string) {
 	r.removeLocked(i)
 }
 
-// Begin is called when all existing copies have begun. From then on DeleteUnused
+// Begin is called when all existing mirrors and sources have begun. From then on DeleteUnused
 // deletes.
 func (r *Readers) Begin() {
 	r.mu.Lock()
@@ -177,7 +177,7 @@ func (r *Readers) Begin() {
 	r.begun = true
 }
 
-// DeleteUnused asks the origins that can be reached to delete the consumers that no copy uses. It
+// DeleteUnused asks the origins that can be reached to delete the consumers that no mirror or source uses. It
 // is called about once a second.
 func (r *Readers) DeleteUnused() {
 	r.mu.Lock()
@@ -193,7 +193,7 @@ func (r *Readers) DeleteUnused() {
 			continue
 		}
 		select {
-		case a := <-e.answer:
+		case a := <-e.response:
 			r.handleResponseLocked(i, a)
 		default:
 			r.checkReader(e)
@@ -202,7 +202,7 @@ func (r *Readers) DeleteUnused() {
 	r.publish.EndBatch()
 }
 
-// handleResponseLocked acts on the answer about a consumer.
+// handleResponseLocked acts on the response about a consumer.
 func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 	e := r.list[i]
 	r.endRequest(e)
@@ -216,7 +216,7 @@ func (r *Readers) handleResponseLocked(i int, a *readerResponse) {
 	case a.Error != nil:
 	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
 		r.giveUpLocked(i, "another client created it")
-	case a.PushBound: // perhaps just the deleted copy's interest, whose end has not propagated yet
+	case a.PushBound: // perhaps just the deleted source's interest, whose end has not propagated yet
 		if e.bound++; e.bound >= maxBound {
 			r.giveUpLocked(i, "another client uses it")
 		}
@@ -247,18 +247,18 @@ func (r *Readers) checkReader(e *reader) {
 	r.sendRequest(e, "INFO")
 }
 
-// sendRequest sends a call about a consumer. The next DeleteUnused picks up the answer, if any.
+// sendRequest sends an API request about a consumer. The next DeleteUnused picks up the response, if any.
 func (r *Readers) sendRequest(e *reader, what string) {
 	r.endRequest(e)
 	reply := "$JSC.R." + nuid.Next()
-	answer := make(chan *readerResponse, 1)
+	response := make(chan *readerResponse, 1)
 	sub, err := r.account.HandleImporting(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		a := new(readerResponse)
 		if json.Unmarshal(m.Payload(), a) != nil {
 			return true
 		}
 		select {
-		case answer <- a:
+		case response <- a:
 		default:
 		}
 		return true
@@ -266,7 +266,7 @@ func (r *Readers) sendRequest(e *reader, what string) {
 	if err != nil {
 		return // never: the subject is valid
 	}
-	e.sub, e.answer = sub, answer
+	e.sub, e.response = sub, response
 	to := apiSubject(r.account, e.API, "CONSUMER."+what+"."+e.Stream+"."+e.Name)
 	if !r.publish.PublishFor(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
 		r.endRequest(e)
@@ -277,10 +277,10 @@ func (r *Readers) endRequest(e *reader) {
 	if e.sub != nil {
 		r.account.Unhandle(e.sub)
 	}
-	e.sub, e.answer = nil, nil
+	e.sub, e.response = nil, nil
 }
 
-// apiPrefix returns the subject prefix for calls to a source's server.
+// apiPrefix returns the subject prefix of the origin's API.
 func apiPrefix(cfg *api.StreamSource) string {
 	if x := cfg.External; x != nil && x.APIPrefix != "" {
 		return x.APIPrefix
@@ -288,9 +288,9 @@ func apiPrefix(cfg *api.StreamSource) string {
 	return strings.TrimSuffix(api.Prefix, ".")
 }
 
-// apiSubject returns where a call of an API goes.
-func apiSubject(account *core.Account, prefix, call string) []byte {
-	to := []byte(prefix + "." + call)
+// apiSubject returns the subject of a request to the API with the given prefix.
+func apiSubject(account *core.Account, prefix, endpoint string) []byte {
+	to := []byte(prefix + "." + endpoint)
 	if m := account.Mappings(); m != nil { // of a domain, which may be this one
 		to, _, _ = m.Map(nil, to)
 	}

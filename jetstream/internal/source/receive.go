@@ -29,7 +29,7 @@ func (src *Source) Handle(it *Message) {
 	switch {
 	case it.Response && it.Attempt == src.request.id:
 		src.handleResponse(it.Header, it.Payload)
-	case it.Response && it.Attempt == src.absence.call.id:
+	case it.Response && it.Attempt == src.purgeCheck.request.id:
 		src.compareSubjects(it.Payload)
 	case !it.Response && it.Attempt == src.feed:
 		src.noteAlive()
@@ -55,7 +55,7 @@ func (src *Source) handleStatus(it *Message) {
 		src.requestMissing()
 		return
 	}
-	// nats-server 2.9 may never go on with a consumer whose receiver was away for a moment:
+	// nats-server 2.9 may never resume a consumer whose subscriber was away for a moment:
 	// it sends heartbeats and no messages.
 	if !src.durable && !src.waiting.hasMessages() && src.env.Clock.Now()-src.activeAt > int64(originStall) {
 		src.Begin()
@@ -63,7 +63,7 @@ func (src *Source) handleStatus(it *Message) {
 }
 
 // answerFlowControl answers a flow control request, or a heartbeat that reports one as unanswered,
-// once all earlier messages are durable here. While the stream has no room the answer waits, so the
+// once all earlier messages are durable here. While the stream has no space the response waits, so the
 // origin sends no more than its window.
 func (src *Source) answerFlowControl(reply []byte) {
 	reply = bytes.Clone(reply)
@@ -95,7 +95,7 @@ func (src *Source) requestMissing() {
 	switch {
 	case !src.durable:
 		src.Begin()
-	case !src.fresh || src.env.Clock.Now()-src.askedAt > int64(originSilence): // otherwise a reset is pending, and this was sent before it
+	case !src.fresh || src.env.Clock.Now()-src.requestedAt > int64(originSilence): // otherwise a reset is pending, and this was sent before it
 		src.resetConsumer(0)
 	}
 }
@@ -126,7 +126,7 @@ func (src *Source) handleMessage(it *Message) {
 	}
 }
 
-// parseDelivery reads a message's reply subject, also as it comes over links.
+// parseDelivery reads a message's reply subject, in either form.
 func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64, ok bool) {
 	if t, ok = consumer.ParseAck(reply); !ok {
 		return t, 0, 0, false
@@ -141,8 +141,8 @@ func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64
 	return t, at, pending, err == nil
 }
 
-// storeMessage stores the copy of a message, if one is wanted. It returns false when there is no
-// room for it now.
+// storeMessage stores a message, unless it is filtered out or already stored. It returns false when
+// there is no space for it now.
 func (src *Source) storeMessage(m *incoming) bool {
 	if m.stream > src.seq && !src.sourceMessage(m) {
 		return false
@@ -173,7 +173,7 @@ func (src *Source) sourceMessage(m *incoming) bool {
 	return true
 }
 
-// mapSubject returns the subject of the copy, nil and false if there is to be none.
+// mapSubject returns the subject to store a message under, or nil and false if it is filtered out.
 func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 	if len(src.maps) == 0 {
 		return subj, true
@@ -190,14 +190,14 @@ func (src *Source) mapSubject(subj []byte) ([]byte, bool) {
 		case !ok:
 			return nil, false
 		case src.env.Account.Broker().Outgrows(subj, []byte(to)):
-			return subj, true // rather than lose the message, or hold up all behind it
+			return subj, true // rather than lose the message, or hold up all later ones
 		}
 		return []byte(to), true
 	}
 	return nil, false
 }
 
-// notePosition notes how far a source is copied, in the same commit.
+// notePosition records a source's position in the origin, in the same commit as the message.
 func (src *Source) notePosition(seq uint64) {
 	if src.mirror {
 		return
@@ -208,10 +208,10 @@ func (src *Source) notePosition(seq uint64) {
 	}})
 }
 
-// notSourced are the headers of a message that its copy does not have.
+// notSourced are the headers that are removed from a sourced message.
 var notSourced = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-"), []byte("Nats-Stream-Source:")}
 
-// keepTrace returns a copy's header block. A trace destination is trusted only from streams of the
+// keepTrace returns the header block to store. A trace destination is trusted only from streams of the
 // same account.
 func (src *Source) keepTrace(header []byte) []byte {
 	if src.config.External == nil {
@@ -220,7 +220,7 @@ func (src *Source) keepTrace(header []byte) []byte {
 	return events.StripHeader(header)
 }
 
-// sourceHeader returns the copy's header block, with the header that names its source.
+// sourceHeader returns a sourced message's header block, with the header that names its source.
 //
 //	Nats-Stream-Source: <stream> <seq> <filter> <dest> <original subject> <origin>
 func (src *Source) sourceHeader(m *incoming) []byte {
@@ -271,7 +271,7 @@ func (src *Source) updateDirectGets() {
 		if err != nil || src.direct != nil || src.messages == nil {
 			return
 		}
-		if src.direct, err = src.stream.ResponseFor(src.config.Name); err != nil {
+		if src.direct, err = src.stream.ServeDirectFor(src.config.Name); err != nil {
 			src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		}
 	})

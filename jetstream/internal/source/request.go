@@ -14,14 +14,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// originRequest is the API call to the origin that awaits its answer, if any.
+// originRequest is the pending API request to the origin, if any.
 type originRequest struct {
 	id  string
 	sub *core.Subscription
 }
 
-// Begin asks the origin for a consumer that starts where the copy ends, or resets the consumer that
-// the configuration names.
+// Begin asks the origin for a consumer that starts after the last message stored here, or resets the
+// consumer that the configuration names.
 func (src *Source) Begin() {
 	if !src.durable {
 		src.subscribeTo("")
@@ -35,7 +35,7 @@ func (src *Source) Begin() {
 		src.deliver = src.newDeliver()
 	}
 	body, err := json.Marshal(&api.ConsumerRequest{Stream: src.config.Name, Config: src.consumerConfig()})
-	if err != nil { // a configuration always has a JSON form
+	if err != nil { // a configuration always encodes
 		return
 	}
 	src.exact = false
@@ -58,7 +58,7 @@ func (src *Source) newDeliver() string {
 func (src *Source) consumerConfig() api.ConsumerConfig {
 	c := api.ConsumerConfig{
 		DeliverSubject: src.deliver, AckPolicy: api.AckNone, MaxDeliver: 1, DeliverPolicy: api.DeliverAll, ReplayPolicy: api.ReplayInstant,
-		FlowControl: true, Heartbeat: originBeat, Direct: true, InactiveThreshold: 10 * time.Second,
+		FlowControl: true, Heartbeat: originHeartbeat, Direct: true, InactiveThreshold: 10 * time.Second,
 		FilterSubject: src.config.FilterSubject,
 	}
 	if src.plain {
@@ -102,53 +102,53 @@ func (src *Source) metadata() map[string]string {
 func (src *Source) resetConsumer(seq uint64) {
 	var body []byte
 	if src.exact = seq > 0; src.exact {
-		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // a number has a JSON form
+		body, _ = json.Marshal(&api.ResetRequest{Seq: seq}) // a number always encodes
 	}
 	src.requestOrigin("CONSUMER.RESET."+src.config.Name+"."+src.consumer, body)
 }
 
-// requestOrigin calls the origin's API once everything copied is durable: the origin treats the
-// requested position as an acknowledgement of all earlier messages.
-func (src *Source) requestOrigin(call string, body []byte) {
+// requestOrigin sends a request to the origin's API once all sourced messages are durable: the origin
+// treats the requested position as an acknowledgement of all earlier messages.
+func (src *Source) requestOrigin(endpoint string, body []byte) {
 	src.endRequest()
 	src.pending, src.lastConsumerSeq, src.done = src.lag(), 0, store.SeqPair{}
-	src.fresh, src.askedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
+	src.fresh, src.requestedAt, src.activeAt = true, src.env.Clock.Now(), src.env.Clock.Now()
 	src.waiting.clear()
 	id := nuid.Next()
-	reply := "$JSC.R." + id // servers take no answers below $JS. but their own
+	reply := "$JSC.R." + id // servers accept no responses below $JS. but their own
 	sub, err := src.handleWith(reply, id, true)
 	if err != nil {
 		src.retryLater()
 		return
 	}
 	src.request = originRequest{id, sub}
-	src.env.Clock.Set(&src.again, src.env.Clock.Now()+int64(src.wait+originSilence))
+	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.wait+originSilence))
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err != nil || src.request.id != id {
 			return
 		}
-		if src.sendRequest(call, []byte(reply), body) {
-			src.mayExist = true // until the answer says that it is not
+		if src.sendRequest(endpoint, []byte(reply), body) {
+			src.mayExist = true // until the response says that it is not
 			return
 		}
-		if src.unheard = src.isResetRequest(call); src.unheard {
-			src.env.Clock.Set(&src.again, src.env.Clock.Now())
+		if src.unheard = src.isResetRequest(endpoint); src.unheard {
+			src.env.Clock.Set(&src.retry, src.env.Clock.Now())
 			return
 		}
-		src.env.Clock.Set(&src.again, src.env.Clock.Now()+int64(originRetry)) // nobody is there
+		src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(originRetry)) // no responders
 	})
 }
 
-// isResetRequest reports whether a call resets the origin's consumer. Another account may export only
-// the call that creates one, which has the same effect.
-func (src *Source) isResetRequest(call string) bool {
-	return src.config.Consumer == nil && strings.HasPrefix(call, "CONSUMER.RESET.")
+// isResetRequest reports whether a request resets the origin's consumer. Another account may export
+// only the request that creates one, which has the same effect.
+func (src *Source) isResetRequest(endpoint string) bool {
+	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
 
-// sendRequest publishes a call of the origin's API and reports whether anybody receives it.
-func (src *Source) sendRequest(call string, reply, body []byte) bool {
-	to := apiSubject(src.env.Account, apiPrefix(src.config), call)
+// sendRequest publishes a request to the origin's API and reports whether it had a receiver.
+func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
+	to := apiSubject(src.env.Account, apiPrefix(src.config), endpoint)
 	var header []byte
 	if !src.plain {
 		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
@@ -160,7 +160,7 @@ func (src *Source) sendRequest(call string, reply, body []byte) bool {
 	return src.stream.SendFor(core.IntentSourcing, to, reply, header, body)
 }
 
-// endRequest stops waiting for an answer.
+// endRequest stops waiting for a response.
 func (src *Source) endRequest() {
 	if src.request.sub != nil {
 		src.env.Account.Unhandle(src.request.sub)
@@ -191,13 +191,13 @@ func (src *Source) subscribeTo(deliver string) {
 }
 
 // handleWith subscribes to a subject and passes its messages to the stream's goroutine.
-func (src *Source) handleWith(subj, id string, answer bool) (*core.Subscription, error) {
+func (src *Source) handleWith(subj, id string, response bool) (*core.Subscription, error) {
 	return src.env.Account.HandleImporting(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		shown := m.Subject
 		if len(m.Deliver) > 0 {
 			shown = m.Deliver
 		}
-		return src.stream.ReceiveFrom(src, id, answer, shown, m)
+		return src.stream.ReceiveFrom(src, id, response, shown, m)
 	})
 }
 
@@ -211,11 +211,11 @@ func (src *Source) checkAlive() {
 		return
 	}
 	if src.alive && now-src.contact < int64(originSilence) {
-		src.env.Clock.Set(&src.again, src.contact+int64(originSilence))
+		src.env.Clock.Set(&src.retry, src.contact+int64(originSilence))
 		return
 	}
 	if src.config.Consumer != nil && src.err == nil {
-		src.err = api.ErrConsumerNotFound // nobody answers for one that is not there
+		src.err = api.ErrConsumerNotFound // a missing consumer sends no response
 	}
 	src.Begin()
 }
@@ -224,17 +224,17 @@ func (src *Source) checkAlive() {
 func (src *Source) retryLater() {
 	src.endRequest()
 	src.alive = false
-	src.env.Clock.Set(&src.again, src.env.Clock.Now()+int64(src.wait))
+	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(src.wait))
 	src.wait = min(2*src.wait, originTimeout)
 }
 
 // noteAlive notes that the origin has sent something.
 func (src *Source) noteAlive() {
 	src.contact, src.alive, src.wait, src.err = src.env.Clock.Now(), true, originRetry, nil
-	src.env.Clock.Set(&src.again, src.contact+int64(originSilence))
+	src.env.Clock.Set(&src.retry, src.contact+int64(originSilence))
 }
 
-// originResponse is what is read of the answer to either call.
+// originResponse holds the relevant fields of the response to a consumer create or reset request.
 type originResponse struct {
 	Error      *api.Error       `json:"error"`
 	Delivered  api.SequenceInfo `json:"delivered"`
@@ -247,7 +247,7 @@ type originResponse struct {
 	Origin *api.OriginInfo `json:"origin"`
 }
 
-// handleResponse handles the origin's answer to the call.
+// handleResponse handles the origin's response to the pending request.
 func (src *Source) handleResponse(header, body []byte) {
 	var r originResponse
 	if err := json.Unmarshal(body, &r); err != nil {
@@ -265,14 +265,14 @@ func (src *Source) handleResponse(header, body []byte) {
 	src.noteAlive()
 	src.durable = r.Config.AckPolicy == api.AckFlowControl
 	if src.mayExist = src.durable; src.durable && src.env.InMemory {
-		src.Remember()
+		src.ScheduleConsumerDeletion()
 	}
-	if src.fresh { // the first messages may be faster than the answer
+	if src.fresh { // the first messages may arrive before the response
 		src.pending = r.NumPending
 	}
 	src.missing = r.NumPending - min(src.done.Consumer, r.NumPending)
 	from := r.Delivered.Stream
-	if src.durable { // what it has sent may never have come
+	if src.durable { // its deliveries may never have arrived
 		from = r.AckFloor.Stream
 	}
 	if src.mirror && src.stream.LastSeq() == 0 && from > 0 && from < api.MaxSeq {
@@ -283,11 +283,11 @@ func (src *Source) handleResponse(header, body []byte) {
 		r.Config.DeliverSubject = c.DeliverSubject
 	}
 	src.subscribeTo(r.Config.DeliverSubject)
-	src.lookForPurged(r.NumPending)
+	src.checkForPurges(r.NumPending)
 	src.updateDirectGets()
 }
 
-// findMismatch returns why copying cannot continue with the consumer or stream that answered, nil if it
+// findMismatch returns why sourcing cannot continue with the consumer or stream that answered, nil if it
 // can.
 func (src *Source) findMismatch(identity string, r *originResponse) *api.Error {
 	if src.config.Consumer != nil && r.Config.AckPolicy != api.AckFlowControl {
@@ -312,7 +312,7 @@ func (src *Source) isOtherStream(identity string, is *api.OriginInfo) bool {
 	return identity != src.identity && (behind || !src.mirror)
 }
 
-// handleRefusal handles an error answer.
+// handleRefusal handles an error response.
 func (src *Source) handleRefusal(err *api.Error) {
 	switch {
 	case errors.Is(err, api.ErrConsumerInvalidReset) && src.exact:
@@ -332,7 +332,7 @@ func (src *Source) handleRefusal(err *api.Error) {
 	src.retryLater()
 }
 
-// restart makes a source copy the new stream from its beginning.
+// restart sources a recreated origin from its beginning.
 func (src *Source) restart() {
 	src.env.Log.Noticef("JetStream stream '%s > %s' sources a new stream %q from its beginning", src.env.Account.Name(), src.env.Stream, src.config.Name)
 	src.stream.RequireCommit()

@@ -16,13 +16,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Source is a stream that this one copies from, as its mirror or as one of its sources. It reads
-// through a consumer of the other stream, using the API like any client, so that stream may be in
-// another account or domain. [jetstream-api.md 9]
+// Source is a stream's mirror or one of its sources. It reads the origin through a consumer, using the
+// API like any client, so the origin may be in another account or domain. [jetstream-api.md 9]
 //
-// An origin that removes acknowledged messages has a durable consumer for each copy. The answers to
-// flow control acknowledge what is stored here and nothing else, so each message is always in at
-// least one of the two streams. [J-106] [ADR-60]
+// An origin that removes acknowledged messages has a durable consumer for each mirror or source. The
+// responses to flow control acknowledge what is stored here and nothing else, so each message is always
+// in at least one of the two streams. [J-106] [ADR-60]
 //
 // It belongs to the stream's goroutine.
 type Source struct {
@@ -34,13 +33,13 @@ type Source struct {
 	maps     []originMap
 	consumer string // name of the consumer that reads
 
-	// How far the copy is.
+	// The position in the origin.
 	cursor   store.Consumer // of a source, and of a mirror that knows its origin's identity
-	identity string         // of the stream that was copied, "" if it never said
+	identity string         // of the origin stream, "" if it never reported one
 	seq      uint64         // the last sequence of the origin that is stored here, or need not be
 	sourced  int64          // when that was, or later; Unix nanoseconds
 
-	// The conversation.
+	// The exchange with the origin's consumer.
 	request         originRequest
 	messages        *core.Subscription
 	feed            string // distinguishes the current subscription's messages from an older one's
@@ -49,50 +48,49 @@ type Source struct {
 	mayExist        bool   // such a consumer may exist, possibly from an earlier attempt
 	fresh           bool   // the consumer begins again: the next message is its first
 	exact           bool   // and was given a start sequence
-	unheard         bool   // nobody received the reset call
-	askedAt         int64  // when the last call was made, Unix nanoseconds
+	unheard         bool   // nobody received the reset request
+	requestedAt     int64  // when the last request was sent, Unix nanoseconds
 	activeAt        int64  // when it last sent more than a heartbeat, or was asked
-	lastConsumerSeq uint64 // the consumer sequence of the last message that came
+	lastConsumerSeq uint64 // the consumer sequence of the last message received
 	done            store.SeqPair
-	again           clock.Timer // the next attempt, or the next checkAlive
+	retry           clock.Timer // the next attempt, or the next checkAlive
 	wait            time.Duration
 	alive           bool
 	plain           bool // the origin's server is too old for the newer consumer options
 
-	waiting originQueue // what the stream has no room for
-	absence absence
+	waiting    originQueue // what the stream has no space for
+	purgeCheck purgeCheck
 
 	// Shown in the stream's information.
-	pending uint64 // messages behind the last one that came
-	missing uint64 // messages that the origin had when the consumer was made, and that have not come
+	pending uint64 // messages after the last one received
+	missing uint64 // messages that the origin had when the consumer was created, and that have not arrived
 	contact int64  // Unix nanoseconds, 0 for never
 	err     *api.Error
 	direct  []*core.Subscription // direct gets of a mirror
 }
 
-// originMap maps subjects of the origin; of several the first that matches
-// counts. A nil transform only filters.
+// originMap maps subjects of the origin; the first that matches applies. A nil transform only filters.
 type originMap struct {
 	source, dest string
 	to           *subject.Transform
 }
 
 const (
-	originBeat    = time.Second
-	originSilence = 3 * originBeat // then the consumer is gone
-	originRetry   = time.Second
-	originTimeout = 15 * time.Second
-	originStall   = 5 * time.Minute // of heartbeats alone, see handleStatus
-	mirrorLag     = 10              // at most, to answer direct gets
-	cursorPrefix  = "$source "
-	mirrorPrefix  = "$mirror "
+	originHeartbeat = time.Second
+	originSilence   = 3 * originHeartbeat // after this much silence the consumer is presumed gone
+	originRetry     = time.Second
+	originTimeout   = 15 * time.Second
+	originStall     = 5 * time.Minute // of heartbeats alone, see handleStatus
+	mirrorLag       = 10              // a mirror answers direct gets only below this lag
+	cursorPrefix    = "$source "
+	mirrorPrefix    = "$mirror "
 )
 
-// New makes the origin for a source or a mirror. lastTime is the time of the last message
+// New returns a source, or a mirror if mirror is set. lastTime is the time of the last message
 // that is stored, in Unix nanoseconds.
 func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64) (*Source, error) {
 	src := &Source{stream: s, env: env, config: cfg, mirror: mirror, wait: originRetry, sourced: lastTime}
-	src.again.Fire = func(int64) { src.checkAlive() }
+	src.retry.Fire = func(int64) { src.checkAlive() }
 	for _, t := range cfg.SubjectTransforms {
 		m := originMap{source: t.Source, dest: t.Destination}
 		if t.Destination != "" {
@@ -125,20 +123,20 @@ func New(s Stream, env *Env, cfg *api.StreamSource, mirror bool, lastTime int64)
 	return src, nil
 }
 
-// reader describes the consumer that the origin has for this copy.
+// reader describes the consumer that the origin has for this mirror or source.
 func (src *Source) reader() *reader {
 	return &reader{API: apiPrefix(src.config), Stream: src.config.Name, Name: src.consumer, Metadata: src.metadata()}
 }
 
-// Remember records that the origin's consumer is to be deleted when no copy uses it, even after a
+// ScheduleConsumerDeletion records that the origin's consumer is to be deleted when no mirror or source uses it, even after a
 // restart of this server.
-func (src *Source) Remember() {
+func (src *Source) ScheduleConsumerDeletion() {
 	if src.mayExist && src.config.Consumer == nil {
 		src.env.Readers.scheduleDeletion(src.reader())
 	}
 }
 
-// openCursor reads the copy's position from its cursor, and the origin's identity from the cursor's
+// openCursor reads the position from its cursor, and the origin's identity from the cursor's
 // name.
 func (src *Source) openCursor() (err error) {
 	name := src.cursorName("")
@@ -170,7 +168,7 @@ func (src *Source) cursorName(identity string) string {
 	return name + " " + identity
 }
 
-// rememberIdentity records durably which stream is copied.
+// rememberIdentity records durably which stream the origin is.
 func (src *Source) rememberIdentity(identity string) {
 	if identity == "" || identity == src.identity {
 		return
@@ -202,14 +200,14 @@ func (src *Source) key() string {
 	if err == nil {
 		_, err = h.Write(text)
 	}
-	if err != nil { // texts have a JSON form, and a hash takes everything
+	if err != nil { // never: strings always encode, and a hash accepts any write
 		return src.config.Name
 	}
 	return src.config.Name + " " + strconv.FormatUint(h.Sum64(), 36)
 }
 
-// Rewind takes the copy back to what the store has, after a commit was undone. The messages that
-// are now missing are requested again. Until then nothing is confirmed, and no answer to an earlier
+// Rewind resets the position to what the store has, after a commit was rolled back. The messages that
+// are now missing are requested again. Until then nothing is confirmed, and no response to an earlier
 // request can make the origin skip them.
 func (src *Source) Rewind() {
 	had := src.seq
@@ -221,19 +219,19 @@ func (src *Source) Rewind() {
 	src.subscribeTo("")
 	src.pending, src.lastConsumerSeq, src.done = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
 	src.fresh, src.alive = true, false
-	src.env.Clock.Set(&src.again, src.env.Clock.Now()+int64(originRetry))
+	src.env.Clock.Set(&src.retry, src.env.Clock.Now()+int64(originRetry))
 }
 
-// Stop ends the copying for good, so that the origin no longer keeps messages for it.
+// Stop ends sourcing permanently, so that the origin no longer keeps messages for it.
 func (src *Source) Stop() {
-	src.Remember()
+	src.ScheduleConsumerDeletion()
 	if src.config.Consumer == nil && src.env.Readers.removeUser(src.reader()) && src.durable {
 		src.sendRequest("CONSUMER.DELETE."+src.config.Name+"."+src.consumer, nil, nil) // best effort
 	}
 	src.endSourcing()
 }
 
-// Leave ends the copying here; somebody else continues it with the same consumer.
+// Leave ends sourcing on this server; the next leader continues with the same consumer.
 func (src *Source) Leave() {
 	if src.config.Consumer == nil {
 		src.env.Readers.removeUser(src.reader())
@@ -243,16 +241,16 @@ func (src *Source) Leave() {
 
 func (src *Source) endSourcing() {
 	src.endRequest()
-	src.endAbsence()
+	src.endPurgeCheck()
 	src.subscribeTo("")
 	for _, sub := range src.direct {
 		src.env.Account.Unhandle(sub)
 	}
 	src.direct = nil
-	src.env.Clock.Stop(&src.again)
+	src.env.Clock.Stop(&src.retry)
 }
 
-// Info describes how far the copy is.
+// Info describes the progress of the mirror or source.
 func (src *Source) Info() *api.SourceInfo {
 	i := &api.SourceInfo{
 		Name: src.config.Name, External: src.config.External, Lag: src.lag(), Active: -1, Error: src.err,
@@ -273,8 +271,8 @@ func (src *Source) lag() uint64 { return src.pending + src.lastConsumerSeq - src
 // IsMirror reports whether the stream is a mirror of the origin.
 func (src *Source) IsMirror() bool { return src.mirror }
 
-// Config returns the configuration of the origin.
+// Config returns the configuration of the mirror or source.
 func (src *Source) Config() *api.StreamSource { return src.config }
 
-// CursorName returns the name of the state that remembers how far a source is copied.
+// CursorName returns the name of the state that holds a source's position in its origin.
 func CursorName(cfg *api.StreamSource) string { return (&Source{config: cfg}).cursorName("") }

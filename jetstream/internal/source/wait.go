@@ -2,7 +2,7 @@ package source
 
 import "bytes"
 
-// maxWaiting bounds the bytes of messages that wait for room in this stream. Further messages are
+// maxWaiting bounds the bytes of messages that wait for space in this stream. Further messages are
 // only counted, and are requested again.
 const maxWaiting = 1 << 20
 
@@ -10,10 +10,10 @@ const maxWaiting = 1 << 20
 // the account, server or disk is full. The origin still has these messages, or sends them again.
 // [J-93]
 type originQueue struct {
-	messages []incoming
-	bytes    int
-	behind   bool   // there were more
-	confirm  []byte // the flow control request to be answered then, nil for none
+	messages   []incoming
+	bytes      int
+	overflowed bool   // later messages were dropped
+	confirm    []byte // the flow control request to answer once the queue is empty, nil for none
 }
 
 // hasMessages reports whether any message waits.
@@ -22,10 +22,10 @@ func (q *originQueue) hasMessages() bool { return len(q.messages) > 0 }
 // clear drops the waiting messages, which will be sent again.
 func (q *originQueue) clear() { *q = originQueue{} }
 
-// push puts a message behind the others.
+// push appends a copy of a message to the queue, unless that is full.
 func (q *originQueue) push(m *incoming) {
 	size := len(m.subject) + len(m.header) + len(m.payload)
-	if q.behind = q.behind || q.hasMessages() && q.bytes+size > maxWaiting; q.behind {
+	if q.overflowed = q.overflowed || q.hasMessages() && q.bytes+size > maxWaiting; q.overflowed {
 		return
 	}
 	kept := *m
@@ -34,7 +34,7 @@ func (q *originQueue) push(m *incoming) {
 	q.bytes += size
 }
 
-// StoreWaiting stores what has waited, as far as there is room now.
+// StoreWaiting stores the waiting messages, as far as there is space now.
 func (src *Source) StoreWaiting() {
 	q := &src.waiting
 	if !q.hasMessages() {
@@ -49,7 +49,7 @@ func (src *Source) StoreWaiting() {
 	if q.hasMessages() {
 		return
 	}
-	behind, confirm := q.behind, q.confirm
+	behind, confirm := q.overflowed, q.confirm
 	q.clear()
 	switch {
 	case behind && src.durable:

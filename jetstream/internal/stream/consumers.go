@@ -147,8 +147,8 @@ func (s *Stream) Propose(state store.Consumer, ch consumer.Change) (count uint64
 	return ch.Apply(state)
 }
 
-// Confirm implements consumer.Stream.
-func (s *Stream) Confirm(reply []byte) {
+// ConfirmAck implements consumer.Stream.
+func (s *Stream) ConfirmAck(reply []byte) {
 	s.mustCommit = true
 	s.effects = append(s.effects, effect{kind: effectEmpty, reply: reply})
 }

@@ -53,7 +53,7 @@ func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *
 	if value != nil {
 		return value, "", nil
 	}
-	v, ok := headers.CounterIn(s.scratch.Payload)
+	v, ok := headers.ParseCounterPayload(s.scratch.Payload)
 	if !ok {
 		return nil, "", api.ErrMessageCounterBroken
 	}
@@ -76,7 +76,7 @@ func (s *Stream) setCounter(p *publication, v *big.Int) *refusal {
 // countSource adds to a counter the growth of its source's counter since the last message from
 // there. Values are totals, so adding them whole would count twice. [jetstream-api.md 8.9]
 func (s *Stream) countSource(of source.Sourced, p *publication) bool {
-	value, ok := headers.CounterIn(p.payload)
+	value, ok := headers.ParseCounterPayload(p.payload)
 	if !ok {
 		return false
 	}
@@ -84,7 +84,7 @@ func (s *Stream) countSource(of source.Sourced, p *publication) bool {
 	if err != nil {
 		return false
 	}
-	next, grown := headers.GrowSource(text, of.Source, string(of.Subject), value)
+	next, grown := headers.UpdateCounterSource(text, of.Source, string(of.Subject), value)
 	if grown == nil {
 		return false
 	}

@@ -63,7 +63,7 @@ func (s *Stream) reportLost() {
 	s.Env.Log.Errorf("JetStream stream '%s > %s' has lost %d messages to damage on disk: %v", s.Env.Account.Name(), s.Name, lost.Count, lost.Seqs)
 	s.inbox.push(item{kind: itemCall, call: func() {
 		s.Advise(events.AdvisoryPrefix+"STREAM.MESSAGES_LOST."+s.Name, "advisory.v1.stream_messages_lost", func(ev events.Advisory) any {
-			return &events.QuorumLostAdvisory{Advisory: ev, Stream: s.Name, Lost: &api.Lost{Msgs: lost.Seqs, Bytes: lost.Bytes}}
+			return &events.MessagesLostAdvisory{Advisory: ev, Stream: s.Name, Lost: &api.Lost{Msgs: lost.Seqs, Bytes: lost.Bytes}}
 		})
 	}})
 }

@@ -81,7 +81,7 @@ func (s *Stream) notifyReplaced(before store.State, recs []store.Record, displac
 // notifyLimits notifies the consumers of new limits, which may have removed any message.
 func (s *Stream) notifyLimits() {
 	for _, c := range s.SortedConsumers() {
-		c.ForgetGone()
+		c.ForgetDeleted()
 		for _, seq := range c.WaitsFor(math.MaxUint64) {
 			if s.isRemoved(seq) {
 				c.NoteRemoved(seq)

@@ -66,7 +66,7 @@ func (s *Stream) ForgetSources(next *api.StreamConfig) error {
 		for _, src := range s.sources {
 			stays := func(cfg *api.StreamSource) bool { return reflect.DeepEqual(src.Config(), cfg) }
 			if !stays(next.Mirror) && !slices.ContainsFunc(next.Sources, stays) {
-				src.Remember()
+				src.ScheduleConsumerDeletion()
 			}
 		}
 	})
@@ -206,7 +206,7 @@ func (s *Stream) ReceiveFrom(src *source.Source, attempt string, response bool, 
 	})
 }
 
-// ResponseFor implements source.Stream.
-func (s *Stream) ResponseFor(name string) ([]*core.Subscription, error) {
+// ServeDirectFor implements source.Stream.
+func (s *Stream) ServeDirectFor(name string) ([]*core.Subscription, error) {
 	return s.Env.Host.ServeDirect(s, name)
 }

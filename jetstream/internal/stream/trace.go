@@ -14,7 +14,7 @@ func (s *Stream) rememberTrace(p *publication, hdr []byte) []byte {
 		return hdr
 	}
 	r := p.item.trace
-	hdr = events.RememberSpan(hdr, r, p.item.event)
+	hdr = events.WithSpanHeader(hdr, r, p.item.event)
 	if r.Account() != s.Env.Account.Name() || r.Dest() == "" {
 		return hdr
 	}
@@ -54,7 +54,7 @@ func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries ui
 		return
 	}
 	var m store.Record
-	if s.Messages.Load(seq, &m) != nil || !events.Remembers(m.Header) {
+	if s.Messages.Load(seq, &m) != nil || !events.HasLifecycleHeader(m.Header) {
 		return
 	}
 	at := s.clock.Now()

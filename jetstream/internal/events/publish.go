@@ -1,5 +1,3 @@
-// Package advisory publishes the events by which JetStream reports what happens to
-// streams, consumers and messages: advisories and metrics. [J-56]
 package events
 
 import (
@@ -13,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// Publish publishes an event, if somebody listens. The subject is whole; typ is the
-// end of the type; body makes the event around its common part.
+// Publish publishes an advisory or metric if subj has interest. typ is its type after
+// "io.nats.jetstream.", and body builds the event from the common fields.
 func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, body func(Advisory) any) error {
 	if !acc.HasInterest([]byte(subj)) {
 		return nil
@@ -29,8 +27,7 @@ func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, bod
 	return nil
 }
 
-// ShownAccount returns an account as batch events name it: the global one is not named, as on the
-// reference.
+// ShownAccount returns an account's name for a batch advisory: "" for the global account, as on nats-server.
 func ShownAccount(acc *core.Account) string {
 	if acc.Name() == core.GlobalAccount {
 		return ""

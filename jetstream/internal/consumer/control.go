@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Paused reports whether deliveries wait. [J-104]
+// Paused reports whether the consumer is paused. [J-104]
 func (c *Consumer) Paused() bool {
 	return c.cfg.PauseUntil != nil && c.env.Clock.Until(*c.cfg.PauseUntil) > c.env.Clock.Now()
 }
@@ -27,7 +27,7 @@ func (c *Consumer) armPause() {
 	c.env.Clock.Stop(&c.pause)
 }
 
-// endPause goes on after a pause.
+// endPause resumes delivery after a pause.
 func (c *Consumer) endPause() {
 	if c.Paused() { // the time of day was set back
 		c.env.Clock.Set(&c.pause, c.env.Clock.Until(*c.cfg.PauseUntil))
@@ -47,7 +47,7 @@ func (c *Consumer) advisePause(paused bool) {
 	})
 }
 
-// SetPause pauses the consumer, or with a time that has passed resumes it.
+// SetPause pauses the consumer, or resumes it if until has passed.
 func (c *Consumer) SetPause(until time.Time) error {
 	next := *c.cfg
 	next.PauseUntil = nil
@@ -69,10 +69,10 @@ func (c *Consumer) SetPause(until time.Time) error {
 	return nil
 }
 
-// idleJitter is the least that an unused consumer lives beyond its threshold.
+// idleJitter is the minimum time that an inactive consumer outlives its threshold.
 const idleJitter = 100 * time.Millisecond
 
-// deleteRetry is how long an unused consumer stays after the disk has failed to delete it.
+// deleteRetry is the delay before the deletion of an inactive consumer is retried after a disk error.
 const deleteRetry = 10 * time.Second
 
 // noteActivity restarts the inactivity timer. [J-47]
@@ -125,7 +125,7 @@ func (c *Consumer) checkIdle() {
 	}
 }
 
-// flowAck acknowledges by flow control: everything up to what the client names.
+// flowAck acknowledges all messages up to the sequence in a flow control response.
 // [J-106]
 func (c *Consumer) flowAck(header []byte) {
 	seq, err := strconv.ParseUint(string(protocol.HeaderValue(header, "Nats-Last-Stream")), 10, 64)
@@ -177,10 +177,10 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	return seq, nil
 }
 
-// restart delivers from a sequence on, as a new consumer would.
+// restart restarts delivery at seq, as a new consumer would.
 func (c *Consumer) restart(seq uint64) {
 	c.resetBefore(seq)
-	c.push.out, c.push.asked, c.push.askedAt = 0, "", 0
+	c.push.out, c.push.request, c.push.requestSeq = 0, "", 0
 	c.redelivery.stop(c)
 	c.redelivery = redelivery{}
 	c.redelivery.begin(c)

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// DropReason returns the reason in the ledger for an answer to a message.
+// DropReason returns the drop reason for a refused publish. A nil why means a duplicate.
 func DropReason(why *api.Error) drops.Reason {
 	switch {
 	case why == nil:
@@ -21,7 +21,7 @@ func DropReason(why *api.Error) drops.Reason {
 	return drops.StreamRefused
 }
 
-// StoreDropReason returns the reason in the ledger for an error of a store.
+// StoreDropReason returns the drop reason for a message that the store has refused.
 func StoreDropReason(err error) drops.Reason {
 	for _, limit := range []error{store.ErrMaxMsgs, store.ErrMaxBytes, store.ErrMaxMsgsPerSubject, store.ErrTooLarge, store.ErrFull} {
 		if errors.Is(err, limit) {

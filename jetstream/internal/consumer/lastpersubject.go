@@ -6,24 +6,24 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// lastOnes lists the last message of each subject, which a last_per_subject consumer delivers
+// lastSeqs lists the last message of each subject, which a last_per_subject consumer delivers
 // before any later message.
-type lastOnes struct {
-	seqs    []uint64 // sorted; removed ones have the bit removedOne
+type lastSeqs struct {
+	seqs    []uint64 // sorted; removed ones have the bit removedBit
 	removed int      // how many of them are removed
 }
 
-const removedOne = 1 << 63
+const removedBit = 1 << 63
 
 // len returns how many are left at or after from.
-func (l *lastOnes) len(from uint64) uint64 {
+func (l *lastSeqs) len(from uint64) uint64 {
 	l.dropBefore(from)
 	return uint64(len(l.seqs) - l.removed)
 }
 
 // first returns the next one to be delivered, 0 if there is none.
-func (l *lastOnes) first() uint64 {
-	for len(l.seqs) > 0 && l.seqs[0]&removedOne != 0 {
+func (l *lastSeqs) first() uint64 {
+	for len(l.seqs) > 0 && l.seqs[0]&removedBit != 0 {
 		l.seqs = l.seqs[1:]
 		l.removed--
 	}
@@ -34,9 +34,9 @@ func (l *lastOnes) first() uint64 {
 }
 
 // dropBefore forgets the sequences before next.
-func (l *lastOnes) dropBefore(next uint64) {
-	for len(l.seqs) > 0 && l.seqs[0]&^removedOne < next {
-		if l.seqs[0]&removedOne != 0 {
+func (l *lastSeqs) dropBefore(next uint64) {
+	for len(l.seqs) > 0 && l.seqs[0]&^removedBit < next {
+		if l.seqs[0]&removedBit != 0 {
 			l.removed--
 		}
 		l.seqs = l.seqs[1:]
@@ -46,11 +46,11 @@ func (l *lastOnes) dropBefore(next uint64) {
 // remove marks the sequences from first to last as removed, and reports whether any was listed.
 // They are not deleted, because the list may be long and publishers may replace its messages one by
 // one.
-func (l *lastOnes) remove(first, last uint64) (some bool) {
-	at, _ := slices.BinarySearchFunc(l.seqs, first, func(have, want uint64) int { return int(int64(have&^removedOne) - int64(want)) })
-	for ; at < len(l.seqs) && l.seqs[at]&^removedOne <= last; at++ {
-		if l.seqs[at]&removedOne == 0 {
-			l.seqs[at] |= removedOne
+func (l *lastSeqs) remove(first, last uint64) (some bool) {
+	at, _ := slices.BinarySearchFunc(l.seqs, first, func(have, want uint64) int { return int(int64(have&^removedBit) - int64(want)) })
+	for ; at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {
+		if l.seqs[at]&removedBit == 0 {
+			l.seqs[at] |= removedBit
 			l.removed++
 			some = true
 		}
@@ -58,17 +58,17 @@ func (l *lastOnes) remove(first, last uint64) (some bool) {
 	return some
 }
 
-// findLastOnes looks the last messages up that are still to be delivered.
-func (c *Consumer) findLastOnes() {
-	c.last = lastOnes{}
+// findLastSeqs finds the last messages per subject that are still to be delivered.
+func (c *Consumer) findLastSeqs() {
+	c.last = lastSeqs{}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.next <= c.resume {
 		c.last.seqs = c.lastPerSubject(c.filter, c.resume)
 		c.last.dropBefore(c.next)
 	}
 }
 
-// ForgetGone marks deleted messages in the last_per_subject list.
-func (c *Consumer) ForgetGone() {
+// ForgetDeleted marks deleted messages in the last_per_subject list.
+func (c *Consumer) ForgetDeleted() {
 	if len(c.last.seqs) == 0 {
 		return
 	}
