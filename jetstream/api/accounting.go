@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Accounting is how an account's limits count its streams: all together, or those with the same
-// number of copies.
+// Accounting is how an account's limits count its streams: all together, or those with the same number of
+// replicas.
 type Accounting struct{ Tiers bool }
 
-// Together reports whether the same limits hold for two streams together.
+// Together reports whether two streams count against the same limits.
 func (a Accounting) Together(c, other *StreamConfig) bool {
 	return !a.Tiers || max(c.Replicas, 1) == max(other.Replicas, 1)
 }
@@ -25,7 +25,7 @@ func (a Accounting) Reserved(c *StreamConfig) int64 {
 
 var tierNames = [...]string{"R1", "R2", "R3", "R4", "R5"}
 
-// TierName returns the name of the tier for streams with so many copies, "" if there cannot be one.
+// TierName returns the name of the tier for streams with so many replicas, "" if there cannot be one.
 func TierName(replicas int) string {
 	if replicas > len(tierNames) {
 		return ""
@@ -33,7 +33,7 @@ func TierName(replicas int) string {
 	return tierNames[max(replicas, 1)-1]
 }
 
-// ParseTier returns the number of copies that a tier is for, 0 for any other name.
+// ParseTier returns the number of replicas that a tier is for, 0 for any other name.
 func ParseTier(name string) int { return slices.Index(tierNames[:], name) + 1 }
 
 // AddStream counts a stream and what it reserves if it belongs to a tier, and reports whether it does.

@@ -13,7 +13,7 @@ type AssetLimits struct {
 	MaxHAAssets               int
 	MaxRequestBatch           int // messages that one pull may ask for
 	Duplicates                time.Duration
-	DefaultMaxConsumers       int // of a stream that does not say
+	DefaultMaxConsumers       int // for a stream without max_consumers
 	MaxBatchInflightPerStream int
 	MaxBatchInflightTotal     int
 	MaxBatchSize              int // messages of one batch

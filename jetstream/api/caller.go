@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 )
 
-// Caller is what the server of a client says about it in a call's RequestInfoHeader.
+// Caller is what a client's server says about the client in a request's RequestInfoHeader.
 type Caller struct {
-	Account string // that the call is made for
-	Cluster string // that the client is in
+	Account string // the account that the request is made for
+	Cluster string // the cluster that the client is connected to
 }
 
 // ReadCaller reads the value of that header. What is missing or cannot be read is "".

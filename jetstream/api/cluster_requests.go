@@ -1,6 +1,6 @@
 package api
 
-// StepDownRequest is the body of a call that has another server lead.
+// StepDownRequest is the body of a request for a leader to step down.
 type StepDownRequest struct {
 	Placement struct {
 		Placement
@@ -8,20 +8,21 @@ type StepDownRequest struct {
 	} `json:"placement"`
 }
 
-// PeerRequest names a server, by its name or as groups have it.
+// PeerRequest identifies a server by its name or its peer ID.
 type PeerRequest struct {
 	Peer string `json:"peer"`
 	ID   string `json:"peer_id"`
 }
 
-// MoveRequest has the system account move a copy of a stream off a server: the named one, or else the
-// leader. [JC-39]
+// MoveRequest, sent in the system account, moves a stream's replica off a server: the named one, or else
+// the leader. [JC-39]
 type MoveRequest struct {
 	Server string `json:"server"`
 	// Cluster and Domain are those of that server.
 	Cluster string `json:"cluster"`
 	Domain  string `json:"domain"`
-	// Tags are what a server needs for getting a copy, beside those of the stream's placement.
+	// Tags are required of the server that gets the replica, in addition to those of the stream's
+	// placement.
 	Tags []string `json:"tags"`
 }
 
@@ -40,7 +41,7 @@ func ParsePeerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	return q, err
 }
 
-// ParseServerRequest is ParsePeerRequest for the SERVER calls, where an empty name is one that no
+// ParseServerRequest is ParsePeerRequest for the SERVER requests, where an empty name is one that no
 // server has. [JC-37]
 func ParseServerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	if Empty(payload) {
@@ -53,7 +54,7 @@ func ParseServerRequest(payload []byte, strict bool) (*PeerRequest, *Error) {
 	return q, nil
 }
 
-// Copies returns how many copies a consumer of a stream is shown with. [JC-50]
+// Copies returns the number of replicas that is reported for a consumer of a stream. [JC-50]
 func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
 	switch {
 	case c.Replicas > 0:
@@ -66,14 +67,14 @@ func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
 
 // OfConsumer returns the cluster object of a consumer, given that of its stream. id is the stream's.
 func (c *ClusterInfo) OfConsumer(stream *StreamConfig, consumer *ConsumerConfig, id string) *ClusterInfo {
-	copies := consumer.Copies(stream)
-	if copies <= 1 {
+	replicas := consumer.Copies(stream)
+	if replicas <= 1 {
 		return &ClusterInfo{Name: c.Name, Leader: c.Leader}
 	}
 	own, kept := *c, *stream
 	if consumer.MemoryStorage {
 		kept.Storage = MemoryStorage
 	}
-	own.Group, own.Replicas = GroupName("C", &kept, copies, id), c.Replicas[:min(len(c.Replicas), copies-1)]
+	own.Group, own.Replicas = GroupName("C", &kept, replicas, id), c.Replicas[:min(len(c.Replicas), replicas-1)]
 	return &own
 }

@@ -15,7 +15,7 @@ type ConsumerEnv struct {
 	Stream        *StreamConfig
 	MaxAckPending int  // of server and account, the smaller one
 	MaxBatch      int  // of a pull, of the server
-	Stays         bool // it is there without an inactive threshold, which an update does not add
+	Stays         bool // the consumer exists without an inactive threshold, and an update adds none
 	MaxSubject    int  // bytes
 
 	pedantic bool // what would be corrected is refused instead
@@ -36,8 +36,8 @@ var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
 	checkBackOff, checkPush, checkPull, checkAckLimit, checkDirect, checkFilters, checkStart, checkSampling, checkConsumerTexts, checkPriority,
 }
 
-// Prepare fills in defaults and checks the configuration in the order of the
-// reference. [J-31] [jetstream-consumers.md 3]
+// Prepare fills in defaults and checks the configuration in the same order as nats-server. [J-31]
+// [jetstream-consumers.md 3]
 func (c *ConsumerConfig) Prepare(env *ConsumerEnv, pedantic bool) *Error {
 	in := *env
 	in.pedantic = pedantic
@@ -51,9 +51,9 @@ func (c *ConsumerConfig) Prepare(env *ConsumerEnv, pedantic bool) *Error {
 
 // fillConsumer sets the defaults that depend on nothing else.
 func fillConsumer(c *ConsumerConfig, env *ConsumerEnv) *Error {
-	def(&c.DeliverPolicy, DeliverAll)
-	def(&c.AckPolicy, AckNone)
-	def(&c.ReplayPolicy, ReplayInstant)
+	setDefault(&c.DeliverPolicy, DeliverAll)
+	setDefault(&c.AckPolicy, AckNone)
+	setDefault(&c.ReplayPolicy, ReplayInstant)
 	for _, n := range []struct {
 		field string
 		v     *int
@@ -99,7 +99,7 @@ func fillAcks(c *ConsumerConfig, pedantic bool) *Error {
 	if c.AckPolicy == AckFlowControl {
 		c.FlowControl = c.FlowControl || c.Push()
 		if c.Push() {
-			def(&c.Heartbeat, time.Second)
+			setDefault(&c.Heartbeat, time.Second)
 		}
 	}
 	switch {
@@ -111,20 +111,19 @@ func fillAcks(c *ConsumerConfig, pedantic bool) *Error {
 			c.AckWait = c.BackOff[0]
 		}
 	case c.AckPolicy == AckExplicit || c.AckPolicy == AckAll:
-		def(&c.AckWait, defaultAckWait)
+		setDefault(&c.AckWait, defaultAckWait)
 	}
 	if !c.Push() {
-		def(&c.MaxWaiting, defaultMaxWait)
+		setDefault(&c.MaxWaiting, defaultMaxWait)
 	}
 	if c.PriorityPolicy == PriorityPinned {
-		def(&c.PinnedTTL, defaultPinnedTTL)
+		setDefault(&c.PinnedTTL, defaultPinnedTTL)
 	}
 	return nil
 }
 
-// fillFromStream sets what the stream and the server say. A push consumer that
-// acknowledges nothing may not have a limit of acknowledgements, so it takes none:
-// watchers could not be made otherwise. [J-108]
+// fillFromStream sets the defaults that come from the stream and the server. A push consumer without acks
+// must not have max_ack_pending, so it inherits none: watchers could not be created otherwise. [J-108]
 func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	l := env.Stream.ConsumerLimits
 	if c.MaxAckPending == 0 {
@@ -146,7 +145,7 @@ func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	}
 	if c.InactiveThreshold == 0 {
 		switch {
-		case c.Direct: // a copy's, which ends with the copy
+		case c.Direct: // it belongs to a mirror or source, and ends with that
 		case l.InactiveThreshold > 0:
 			if env.pedantic {
 				return ErrPedantic.With("inactive_threshold must be set if it's configured in stream limits")
@@ -157,7 +156,7 @@ func fillFromStream(c *ConsumerConfig, env *ConsumerEnv) *Error {
 		}
 	}
 	if !c.Push() && env.MaxBatch > 0 {
-		def(&c.MaxRequestBatch, env.MaxBatch)
+		setDefault(&c.MaxRequestBatch, env.MaxBatch)
 	}
 	return nil
 }
@@ -227,7 +226,7 @@ func checkBackOff(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// checkPush checks consumers that send.
+// checkPush checks the settings of a push consumer.
 func checkPush(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	d := c.DeliverSubject
 	switch {
@@ -258,7 +257,7 @@ func deliversInto(s *StreamConfig, d string) bool {
 	return false
 }
 
-// checkPull checks consumers that are asked.
+// checkPull checks the settings of a pull consumer.
 func checkPull(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	switch {
 	case c.Push():
@@ -393,8 +392,8 @@ func checkConsumerTexts(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 // maxGroup is the length of the longest name of a priority group.
 const maxGroup = 16
 
-// inGroup reports whether a name of a priority group may have a byte.
-func inGroup(c byte) bool {
+// isGroupNameByte reports whether a byte is allowed in the name of a priority group.
+func isGroupNameByte(c byte) bool {
 	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || strings.IndexByte("/_=-", c) >= 0
 }
 
@@ -407,7 +406,7 @@ func CheckGroup(name string) *Error {
 		return ErrConsumerInvalidGroupName
 	}
 	for i := range len(name) {
-		if !inGroup(name[i]) {
+		if !isGroupNameByte(name[i]) {
 			return ErrConsumerInvalidGroupName
 		}
 	}
@@ -439,8 +438,8 @@ func checkPriority(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// CheckWorkQueue checks a new consumer of a work queue beside the others, of
-// each of which one may have a message. [J-27] [jetstream-consumers.md 3]
+// CheckWorkQueue checks a new consumer of a work queue against the existing ones: no message may match two
+// of them. [J-27] [jetstream-consumers.md 3]
 func (c *ConsumerConfig) CheckWorkQueue(others []*ConsumerConfig) *Error {
 	other := AckFlowControl // a consumer that a user makes for a mirror or source [J-106]
 	if c.Direct {
@@ -449,7 +448,7 @@ func (c *ConsumerConfig) CheckWorkQueue(others []*ConsumerConfig) *Error {
 	if c.AckPolicy != AckExplicit && c.AckPolicy != other {
 		return ErrConsumerWQRequiresExplicitAck
 	}
-	if c.DeliverPolicy != DeliverAll && !c.Direct { // a copy goes on where it was, as older servers ask for it
+	if c.DeliverPolicy != DeliverAll && !c.Direct { // older servers resume a mirror or source at a start sequence
 		return ErrConsumerWQConsumerNotDeliverAll
 	}
 	if len(others) > 0 {

@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// onStream returns what the rules know of a stream with members and subject c.>.
-func onStream(t *testing.T, members string) *ConsumerEnv {
+// onStream returns what the rules know of a stream with extra JSON fields and subject c.>.
+func onStream(t *testing.T, fields string) *ConsumerEnv {
 	t.Helper()
-	if members != "" {
-		members = "," + members
+	if fields != "" {
+		fields = "," + fields
 	}
-	return &ConsumerEnv{Stream: prepared(t, `{"name":"C","subjects":["c.>"]`+members+`}`)}
+	return &ConsumerEnv{Stream: prepared(t, `{"name":"C","subjects":["c.>"]`+fields+`}`)}
 }
 
-// prepareConsumer reads a configuration as a create call has it and checks it.
+// prepareConsumer reads a configuration as a create request has it and checks it.
 func prepareConsumer(t *testing.T, body string, env *ConsumerEnv, pedantic bool) (*ConsumerConfig, *Error) {
 	t.Helper()
 	c := new(ConsumerConfig)
@@ -35,10 +35,10 @@ func preparedConsumer(t *testing.T, body string) *ConsumerConfig {
 	return c
 }
 
-// runConsumers checks rows on a stream with members.
-func runConsumers(t *testing.T, members string, rows []row) {
+// runConsumers checks rows on a stream with extra JSON fields.
+func runConsumers(t *testing.T, fields string, rows []row) {
 	t.Helper()
-	env := onStream(t, members)
+	env := onStream(t, fields)
 	run(t, rows, func(body string) *Error {
 		_, err := prepareConsumer(t, body, env, false)
 		return err
@@ -66,7 +66,7 @@ func TestConsumerNamesAndTexts(t *testing.T) {
 		{`{"num_replicas":1}`, `400/10134 consumer config replicas must match interest retention stream's replicas`},
 	})
 	runConsumers(t, `"num_replicas":3`, []row{{`{"num_replicas":1}`, ``}})
-	if got := said(CheckConsumerNameLength(strings.Repeat("n", 256))); got != `400/10102 consumer name is too long, maximum allowed is 255` {
+	if got := describe(CheckConsumerNameLength(strings.Repeat("n", 256))); got != `400/10102 consumer name is too long, maximum allowed is 255` {
 		t.Error(got)
 	}
 	if err := CheckConsumerNameLength(strings.Repeat("n", 255)); err != nil {
@@ -153,8 +153,7 @@ func TestConsumerFilters(t *testing.T) {
 	})
 }
 
-// [J-34] [jetstream-consumers.md 3] Which of two faults is told first is as the
-// reference 2.9.10 does.
+// [J-34] [jetstream-consumers.md 3] Of two errors, the same one is reported as by nats-server 2.9.10.
 func TestConsumerStarts(t *testing.T) {
 	const start = `400/10094 consumer delivery policy is deliver `
 	const at = `"opt_start_time":"2026-01-01T00:00:00Z"`
@@ -252,7 +251,7 @@ func TestConsumerDefaults(t *testing.T) {
 			t.Errorf("%s: %v", c.body, err)
 			continue
 		}
-		// Of two members with the same name JSON takes the last.
+		// Of two fields with the same name JSON takes the last.
 		sameJSON(t, marshal(t, got), `{"deliver_policy":"all","ack_policy":"none","max_deliver":-1,"replay_policy":"instant","num_replicas":0,`+c.want+`}`)
 	}
 	env := &ConsumerEnv{Stream: onStream(t, "").Stream, MaxAckPending: 20, MaxBatch: 50}
@@ -293,7 +292,7 @@ func TestConsumerChecksInOrder(t *testing.T) {
 	env.MaxAckPending = 20
 	for _, step := range []struct {
 		want uint16
-		mend func()
+		fix  func()
 	}{
 		{10052, func() { c.Name = "N" }},
 		{10126, func() { c.Replicas = 0 }},
@@ -315,10 +314,10 @@ func TestConsumerChecksInOrder(t *testing.T) {
 		if err := try.Prepare(env, false); err == nil || err.ErrCode != step.want {
 			t.Fatalf("%v, want %d", err, step.want)
 		}
-		step.mend()
+		step.fix()
 	}
 	if err := c.Prepare(env, false); err != nil {
-		t.Errorf("all is mended: %v", err)
+		t.Errorf("all is fixed: %v", err)
 	}
 }
 
@@ -332,7 +331,7 @@ func TestWorkQueueConsumers(t *testing.T) {
 		{`{"ack_policy":"all"}`, ``, `400/10098 workqueue stream requires explicit ack`},
 		{`{"ack_policy":"none","deliver_subject":"d"}`, ``, `400/10098 workqueue stream requires explicit ack`},
 		{`{"ack_policy":"none","deliver_subject":"d","direct":true}`, ``, ``},                                                        // of a mirror or source
-		{`{"ack_policy":"none","deliver_subject":"d","direct":true,"deliver_policy":"by_start_sequence","opt_start_seq":7}`, ``, ``}, // which goes on
+		{`{"ack_policy":"none","deliver_subject":"d","direct":true,"deliver_policy":"by_start_sequence","opt_start_seq":7}`, ``, ``}, // which resumes
 		{`{"ack_policy":"explicit","deliver_policy":"last"}`, ``, `400/10101 consumer must be deliver all on workqueue stream`},
 		{`{"ack_policy":"explicit","deliver_policy":"last"}`, `{"ack_policy":"explicit"}`, `400/10101 consumer must be deliver all on workqueue stream`},
 		{`{"ack_policy":"explicit"}`, `{"ack_policy":"explicit"}`, unfiltered},
@@ -350,7 +349,7 @@ func TestWorkQueueConsumers(t *testing.T) {
 		if c.other != "" {
 			others = []*ConsumerConfig{preparedConsumer(t, c.other)}
 		}
-		if got := said(preparedConsumer(t, c.body).CheckWorkQueue(others)); got != c.want {
+		if got := describe(preparedConsumer(t, c.body).CheckWorkQueue(others)); got != c.want {
 			t.Errorf("%s beside %s: %q, want %q", c.body, c.other, got, c.want)
 		}
 	}

@@ -52,7 +52,7 @@ func (c *ConsumerConfig) Filters() []string {
 // Push reports whether messages are sent without being asked for.
 func (c *ConsumerConfig) Push() bool { return c.DeliverSubject != "" }
 
-// ConsumerRequest is the body of a create call. [jetstream-consumers.md 1]
+// ConsumerRequest is the body of a create request. [jetstream-consumers.md 1]
 type ConsumerRequest struct {
 	Stream   string         `json:"stream_name"`
 	Config   ConsumerConfig `json:"config"`

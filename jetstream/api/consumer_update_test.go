@@ -31,18 +31,18 @@ func TestConsumerUpdates(t *testing.T) {
 		{`"deliver_subject":"d"`, ``, no + `can not update push consumer to pull based`},
 	} {
 		old, next := preparedConsumer(t, consumer(c.from)), preparedConsumer(t, consumer(c.to))
-		if got := said(CheckConsumerUpdate(old, next)); got != c.want {
+		if got := describe(CheckConsumerUpdate(old, next)); got != c.want {
 			t.Errorf("{%s} to {%s}: %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
 }
 
-// consumer returns the configuration of D with members.
-func consumer(members string) string {
-	if members != "" {
-		members = "," + members
+// consumer returns the configuration of D with extra JSON fields.
+func consumer(fields string) string {
+	if fields != "" {
+		fields = "," + fields
 	}
-	return `{"durable_name":"D","name":"D","ack_policy":"explicit"` + members + `}`
+	return `{"durable_name":"D","name":"D","ack_policy":"explicit"` + fields + `}`
 }
 
 // [J-31] [jetstream-consumers.md 4] "create" succeeds for what is there already.
@@ -69,18 +69,18 @@ func TestConsumerEqual(t *testing.T) {
 
 // [J-16] [jetstream-api.md 5.5]
 func TestConsumerLevels(t *testing.T) {
-	for members, want := range map[string]string{
+	for fields, want := range map[string]string{
 		``: "0", `"pause_until":"0001-01-01T00:00:00Z"`: "0", `"priority_policy":"none"`: "0",
 		`"pause_until":"2099-01-01T00:00:00Z"`:                 "1",
 		`"priority_policy":"overflow","priority_groups":["A"]`: "1",
 	} {
-		c := preparedConsumer(t, consumer(members))
+		c := preparedConsumer(t, consumer(fields))
 		c.Stamp()
 		if !maps.Equal(c.Metadata, map[string]string{"_nats.req.level": want}) {
-			t.Errorf("{%s}: %v, want level %s", members, c.Metadata, want)
+			t.Errorf("{%s}: %v, want level %s", fields, c.Metadata, want)
 		}
 		if shown := c.Shown().Metadata; shown["_nats.level"] != "5" || shown["_nats.ver"] != Version || len(shown) != 3 || len(c.Metadata) != 1 {
-			t.Errorf("{%s} shows %v of %v", members, shown, c.Metadata)
+			t.Errorf("{%s} shows %v of %v", fields, shown, c.Metadata)
 		}
 	}
 	c := preparedConsumer(t, `{"ack_policy":"flow_control","deliver_subject":"d","max_ack_pending":5}`)

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Decode reads a request's body. With strict set an unknown member is an
+// Decode reads a request's body. With strict set an unknown field is an
 // error. [J-4]
 func Decode(body []byte, into any, strict bool) *Error {
 	d := json.NewDecoder(bytes.NewReader(body))
@@ -30,8 +30,8 @@ func Decode(body []byte, into any, strict bool) *Error {
 	return ErrInvalidJSON.With(err)
 }
 
-// requestNames are what the reference's documentation calls the requests: an error
-// names the Go type that a member does not fit.
+// requestNames maps request types to their names in nats-server's documentation, since a decoding error
+// names the Go type that a field does not fit.
 var requestNames = map[string]string{
 	"StreamRequest": "StreamConfigRequest", "StreamInfoRequest": "JSApiStreamInfoRequest", "ListRequest": "JSApiStreamNamesRequest",
 	"PurgeRequest": "JSApiStreamPurgeRequest", "MsgGetRequest": "JSApiMsgGetRequest", "MsgDeleteRequest": "JSApiMsgDeleteRequest",
@@ -39,7 +39,7 @@ var requestNames = map[string]string{
 	"ConsumerRequest": "CreateConsumerRequest", "PauseRequest": "JSApiConsumerPauseRequest", "pageRequest": "JSApiConsumersRequest",
 }
 
-// wrongType returns the error for a value of the wrong type, in the reference's words.
+// wrongType returns the error for a value of the wrong type, in nats-server's words.
 func wrongType(e *json.UnmarshalTypeError) error {
 	e.Struct = cmp.Or(requestNames[e.Struct], e.Struct)
 	own := e.Type.String()
@@ -50,7 +50,7 @@ func wrongType(e *json.UnmarshalTypeError) error {
 	return errors.New(text + own)
 }
 
-// DecodeOptional is Decode for calls whose body counts only if it looks like
+// DecodeOptional is Decode for requests whose body counts only if it looks like
 // JSON. [jetstream-api.md 1]
 func DecodeOptional(body []byte, into any, strict bool) *Error {
 	b := bytes.TrimLeft(body, " \t\r\n")
@@ -60,7 +60,7 @@ func DecodeOptional(body []byte, into any, strict bool) *Error {
 	return Decode(body, into, strict)
 }
 
-// Empty reports whether a body is none: no bytes or an object without members.
+// Empty reports whether a body has no bytes, or is an object without fields.
 func Empty(body []byte) bool {
 	if len(body) == 0 {
 		return true

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// [J-4] Texts as recorded from the reference, where it has them.
+// [J-4] Texts as recorded from nats-server, where it has them.
 func TestDecodeRefuses(t *testing.T) {
 	for _, c := range []struct{ body, want string }{
 		{`{"name":"X",`, `400/10025 invalid JSON: unexpected EOF`},
@@ -28,7 +28,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{`{"sources":[5]}`, `400/10025 invalid JSON: json: cannot unmarshal number into Go struct field StreamConfigRequest.StreamConfig.sources of type server.StreamSource`},
 		{`[]`, `400/10025 invalid JSON: json: cannot unmarshal array into Go value of type server.StreamConfigRequest`},
 	} {
-		if got := said(Decode([]byte(c.body), new(StreamRequest), true)); got != c.want {
+		if got := describe(Decode([]byte(c.body), new(StreamRequest), true)); got != c.want {
 			t.Errorf("%s: %q, want %q", c.body, got, c.want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{`{"config":{"replay_policy":"slow"}}`, `400/10025 invalid JSON: can not unmarshal "\"slow\""`},
 		{`{"config":{"priority_policy":"random"}}`, `400/10025 invalid JSON: can not unmarshal "\"random\""`},
 	} {
-		if got := said(Decode([]byte(c.body), new(ConsumerRequest), true)); got != c.want {
+		if got := describe(Decode([]byte(c.body), new(ConsumerRequest), true)); got != c.want {
 			t.Errorf("%s: %q, want %q", c.body, got, c.want)
 		}
 	}
@@ -97,14 +97,14 @@ func TestDecodeOptional(t *testing.T) {
 		`[`:           `400/10025 invalid JSON: unexpected EOF`,
 	} {
 		var q ListRequest
-		got := said(DecodeOptional([]byte(body), &q, true))
+		got := describe(DecodeOptional([]byte(body), &q, true))
 		if got != want || (q.Offset == 7) != strings.Contains(body, "7") {
 			t.Errorf("%q: %q, %+v", body, got, q)
 		}
 	}
 }
 
-// As the reference does; null is no empty object to it.
+// As in nats-server, null is not an empty object.
 func TestEmpty(t *testing.T) {
 	for body, want := range map[string]bool{
 		"": true, "{}": true, "{ }": true, "{}  ": true,
@@ -119,7 +119,7 @@ func TestEmpty(t *testing.T) {
 // [J-5]
 func TestCheckLevel(t *testing.T) {
 	for level, ok := range map[string]bool{"0": true, "5": true, "-1": true, "6": false, "99999999999999999999": false, "x": false, "": false, "2.5": false} {
-		if err := CheckLevel([]byte(level)); (err == nil) != ok || err != nil && said(err) != "412/10185 JetStream minimum api level required" {
+		if err := CheckLevel([]byte(level)); (err == nil) != ok || err != nil && describe(err) != "412/10185 JetStream minimum api level required" {
 			t.Errorf("%q: %v", level, err)
 		}
 	}

@@ -34,7 +34,7 @@ const (
 	MemoryStorage Storage = "memory"
 )
 
-// Compression of a file store.
+// Compression is how a file store compresses messages.
 type Compression string
 
 // The compressions.
@@ -110,7 +110,7 @@ const (
 	UpdateOnly     Action = "update"
 )
 
-// decodeEnum reads one of the allowed words. null is none, also where "" is.
+// decodeEnum decodes one of the allowed strings. It refuses null, even where "" is allowed.
 func decodeEnum[T ~string](b []byte, to *T, allowed ...T) error {
 	var s *string
 	if err := json.Unmarshal(b, &s); err == nil && s != nil && slices.Contains(allowed, T(*s)) {

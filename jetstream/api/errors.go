@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Error is an answer that says no. Clients match on ErrCode; Description is
-// verbatim that of the reference. [J-3]
+// Error is the error of an API response. Clients match on ErrCode; Description is verbatim that of
+// nats-server. [J-3]
 type Error struct {
 	Code        int    `json:"code"`
 	ErrCode     uint16 `json:"err_code"`
@@ -18,15 +18,16 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode) }
 
-// maxErrorText bounds descriptions, in bytes: what a request says comes back in
-// them, quoted, which would make an answer much larger than the request.
+// maxErrorText bounds descriptions, in bytes. They quote parts of the request, which could make a response
+// much larger than the request.
 const maxErrorText = 1024
 
 // ErrLeaderLost is the cause of a failure on a server that no longer leads the stream.
 var ErrLeaderLost = errors.New("the stream has another leader")
 
-// With puts values in the places of the description, in their order. If one of them is ErrLeaderLost it returns
-// ErrClusterNotAvail instead, which tells clients that the request is valid and can be repeated.
+// With returns the error with args in place of the description's placeholders, in order. If one of them is
+// ErrLeaderLost it returns ErrClusterNotAvail instead, which tells clients that the request is valid and
+// can be repeated.
 func (e *Error) With(args ...any) *Error {
 	var b strings.Builder
 	rest := e.Description
@@ -60,7 +61,7 @@ func (e *Error) Is(target error) bool {
 // AppendJSON appends the error object.
 func (e *Error) AppendJSON(b []byte) []byte {
 	text, err := json.Marshal(e)
-	if err != nil { // a number and a text always have a JSON form
+	if err != nil { // numbers and strings always encode
 		return append(b, `{"code":500}`...)
 	}
 	return append(b, text...)

@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// said returns an error as the tables of these tests write it.
-func said(err *Error) string {
+// describe returns an error as the tables of these tests write it.
+func describe(err *Error) string {
 	if err == nil {
 		return ""
 	}
@@ -83,13 +83,13 @@ func TestErrorWith(t *testing.T) {
 		{ErrStreamInvalidConfig.With("invalid subject"), "500/10052 invalid subject"},
 		{ErrStreamExternalAPIOverlap.With("$JS.API", "$JS.API"), "400/10021 stream external api prefix $JS.API must not overlap with $JS.API"},
 		{ErrRestoreSubscribeFailed.With("s", errors.New("gone")), "500/10042 JetStream unable to subscribe to restore snapshot s: gone"},
-		// A value is no text with places of its own.
+		// Placeholders within a value are not expanded.
 		{ErrRestoreSubscribeFailed.With("{{x}}", "{y}"), "500/10042 JetStream unable to subscribe to restore snapshot {{x}}: {y}"},
 		{ErrStreamNotFound.With("unused"), "404/10059 stream not found"},
 		{ErrRestoreSubscribeFailed.With("s"), "500/10042 JetStream unable to subscribe to restore snapshot s: {err}"},
 	} {
-		if said(c.got) != c.want {
-			t.Errorf("got %q, want %q", said(c.got), c.want)
+		if describe(c.got) != c.want {
+			t.Errorf("got %q, want %q", describe(c.got), c.want)
 		}
 	}
 	if ErrStreamWrongLastSequence.Description != "wrong last sequence: {seq}" {

@@ -48,7 +48,7 @@ func (l *AssetLimits) Shown() *ServerLimits {
 	}
 }
 
-// Varz is what /varz shows of JetStream; without it, nothing.
+// Varz is the JetStream part of /varz. It is empty if JetStream is disabled.
 type Varz struct {
 	Config *ServerConfig `json:"config,omitempty"`
 	Stats  *ServerStats  `json:"stats,omitempty"`
@@ -56,7 +56,7 @@ type Varz struct {
 	Meta   *MetaGroup    `json:"meta,omitempty"`
 }
 
-// JszOptions are what may be asked of /jsz. [M-6]
+// JszOptions are the options of /jsz. [M-6]
 type JszOptions struct {
 	Account         string `json:"account"`
 	Accounts        bool   `json:"accounts"`
@@ -68,24 +68,24 @@ type JszOptions struct {
 	Offset          int    `json:"offset"`
 	Limit           int    `json:"limit"`
 
-	// LeaderOnly is for the server that leads the list of streams, StreamLeaderOnly for streams that
-	// a server leads. [JC-101]
+	// LeaderOnly restricts the response to the meta leader, StreamLeaderOnly to the streams that a server
+	// leads. [JC-101]
 	LeaderOnly       bool `json:"leader_only"`
 	StreamLeaderOnly bool `json:"stream_leader_only"`
 
-	// Busiest asks for so many streams of all accounts, those whose consumers have most to do. Other
-	// servers do not know it, and tell of all streams.
+	// Busiest requests that many streams of all accounts: those whose consumers have the largest backlog.
+	// Other servers ignore it, and report all streams.
 	Busiest int `json:"busiest"`
 }
 
-// Jsz is the page of JetStream.
+// Jsz is the /jsz page.
 type Jsz struct {
 	ServerStats
 	ID           string           `json:"server_id"`
 	Now          time.Time        `json:"now"`
 	Disabled     bool             `json:"disabled,omitempty"`
 	Config       ServerConfig     `json:"config"`
-	Limits       *ServerLimits    `json:"limits,omitempty"` // nil while it is off
+	Limits       *ServerLimits    `json:"limits,omitempty"` // nil while JetStream is disabled
 	Streams      int              `json:"streams"`
 	StreamsLed   int              `json:"streams_leader,omitempty"` // with raft: those that this server leads
 	Consumers    int              `json:"consumers"`
@@ -95,15 +95,15 @@ type Jsz struct {
 	Meta         *MetaGroup       `json:"meta_cluster,omitempty"`
 	Details      []*AccountDetail `json:"account_details,omitempty"`
 	Total        int              `json:"total"`
-	// LastSync is the oldest of all file streams: what was acknowledged by then is
-	// on stable storage. The reference does not have it. [J-62]
+	// LastSync is the oldest of all file streams: what was acknowledged by then is on stable storage.
+	// nats-server does not have it. [J-62]
 	LastSync *time.Time `json:"last_sync,omitempty"`
 }
 
-// Leads reports whether the page is that of the server that leads the list of streams.
+// Leads reports whether the page is that of the meta leader.
 func (p *Jsz) Leads(server string) bool { return p.Meta == nil || p.Meta.Leader == server }
 
-// MetaGroup is who keeps the list of streams. [JC-100]
+// MetaGroup describes the meta group, which assigns streams to servers. [JC-100]
 type MetaGroup struct {
 	Name     string     `json:"name,omitempty"` // of the cluster
 	Leader   string     `json:"leader,omitempty"`
@@ -111,12 +111,12 @@ type MetaGroup struct {
 	Replicas []*Replica `json:"replicas,omitempty"`
 	Size     int        `json:"cluster_size"`
 	Needed   int        `json:"quorum_needed"`
-	Pending  int        `json:"pending"` // calls of the API that wait: the sum of the next two
+	Pending  int        `json:"pending"` // waiting API requests: the sum of the next two
 	Requests int        `json:"pending_requests"`
 	Infos    int        `json:"pending_infos"` // those that change nothing
 }
 
-// Replica is one server of a group beside its leader. [JC-12]
+// Replica is a member of a Raft group other than its leader. [JC-12]
 type Replica struct {
 	Name    string        `json:"name"`
 	Current bool          `json:"current"`
@@ -124,7 +124,7 @@ type Replica struct {
 	Active  time.Duration `json:"active"` // since it was heard from
 	Lag     uint64        `json:"lag,omitempty"`
 	Peer    string        `json:"peer"`
-	Pending bool          `json:"pending,omitempty"` // it does not have everything yet
+	Pending bool          `json:"pending,omitempty"` // it is still catching up
 }
 
 // AccountDetail is one account of the page.
@@ -148,7 +148,7 @@ type StreamDetail struct {
 	Sources         []*SourceInfo   `json:"sources,omitempty"`
 	Sync            *SyncInfo       `json:"sync,omitempty"`
 
-	// With raft: the groups of a stream and of its consumers that have several copies. [JC-101]
+	// With raft: the groups of a stream and of its consumers that are replicated. [JC-101]
 	Group          string          `json:"stream_raft_group,omitempty"`
 	ConsumerGroups []ConsumerGroup `json:"consumer_raft_groups,omitempty"`
 
@@ -163,24 +163,24 @@ type ConsumerGroup struct {
 	Group string `json:"raft_group"`
 }
 
-// HealthProblem is something that is wrong, or only to be known if it is a notice.
+// HealthProblem is a problem that a health check has found, or a notice.
 type HealthProblem struct {
 	Type                      string // JETSTREAM, ACCOUNT, STREAM, CONSUMER
 	Account, Stream, Consumer string
 	Text                      string
-	Missing                   bool // it was asked for and there is none
-	Notice                    bool // nothing is wrong, but somebody should know
+	Missing                   bool // the requested asset does not exist
+	Notice                    bool // nothing is wrong, but an operator should know
 }
 
-// Claim is what a server that serves streams tells the others of its system.
+// Claim is what a server that serves streams announces to the other servers of its system.
 type Claim struct {
-	Since   time.Time `json:"since"`            // it has served
-	Streams bool      `json:"streams"`          // there are any
-	Shared  bool      `json:"shared,omitempty"` // with other servers that say so too
-	Foreign bool      `json:"-"`                // the server is no midge
+	Since   time.Time `json:"since"`            // when it began to serve
+	Streams bool      `json:"streams"`          // it has streams
+	Shared  bool      `json:"shared,omitempty"` // it is clustered with other servers that set this too
+	Foreign bool      `json:"-"`                // the server is not a midge
 }
 
-// Before reports whether the server that makes the claim leads rather than another.
+// Before reports whether the claim of server takes precedence over that of otherServer.
 func (c *Claim) Before(server string, other *Claim, otherServer string) bool {
 	if c.Streams != other.Streams {
 		return c.Streams
@@ -201,7 +201,7 @@ type RaftzOptions struct {
 // Raftz has what a server knows of the groups that it belongs to, by account and name. [JC-103]
 type Raftz map[string]map[string]*RaftGroup
 
-// ListGroup is the name of the group that keeps the list of streams.
+// ListGroup is the name of the meta group.
 const ListGroup = "_meta_"
 
 // RaftGroup is a group as one of its members sees it. Servers have short names there, as in Replica.Peer.
@@ -213,7 +213,7 @@ type RaftGroup struct {
 	Committed     uint64               `json:"committed"`
 	Applied       uint64               `json:"applied"`
 	CatchingUp    bool                 `json:"catching_up,omitempty"`
-	Changing      bool                 `json:"changing,omitempty"` // its members
+	Changing      bool                 `json:"changing,omitempty"` // its membership is changing
 	Stuck         bool                 `json:"stuck,omitempty"`    // too many members are lost to elect a leader
 	Leader        string               `json:"leader,omitempty"`
 	LeaderSince   *time.Time           `json:"leader_since,omitempty"` // of the leader alone
@@ -222,14 +222,14 @@ type RaftGroup struct {
 	Vote          string               `json:"voted_for,omitempty"`
 	LastTerm      uint64               `json:"pterm"` // of the last entry in this server's log
 	LastIndex     uint64               `json:"pindex"`
-	SystemAccount bool                 `json:"system_account"` // its messages travel there
+	SystemAccount bool                 `json:"system_account"` // its traffic uses the system account
 	Traffic       string               `json:"traffic_account"`
 	Log           RaftLog              `json:"wal"`
 	Peers         map[string]*RaftPeer `json:"peers"` // the others
 	Stream        string               `json:"stream,omitempty"`
 }
 
-// RaftLog is what a member's log still has.
+// RaftLog describes the entries that are in a member's log.
 type RaftLog struct {
 	Entries uint64 `json:"messages"`
 	First   uint64 `json:"first_seq"`
@@ -240,12 +240,12 @@ type RaftLog struct {
 type RaftPeer struct {
 	Name  string `json:"name"`
 	Known bool   `json:"known"`
-	// Confirmed is up to where it has the log, as the leader knows.
+	// Confirmed is the last index that the leader knows to be in its log.
 	Confirmed uint64 `json:"last_replicated_index,omitempty"`
 	LastSeen  string `json:"last_seen,omitempty"` // how long ago
 }
 
-// RescueRequest has a server go on alone with a group, which it names as Raftz does.
+// RescueRequest makes a server continue a group as its only member. It names the group as Raftz does.
 type RescueRequest struct {
 	Account string `json:"account"`
 	Group   string `json:"group"`
@@ -253,10 +253,10 @@ type RescueRequest struct {
 
 // GroupName returns the name of a stream's group as users see it: kind is S for the stream, C for one
 // of its consumers. id is the stream's.
-func GroupName(kind string, c *StreamConfig, copies int, id string) string {
+func GroupName(kind string, c *StreamConfig, replicas int, id string) string {
 	storage := "F"
 	if c.Storage == MemoryStorage {
 		storage = "M"
 	}
-	return fmt.Sprintf("%s-R%d%s-%s", kind, copies, storage, id)
+	return fmt.Sprintf("%s-R%d%s-%s", kind, replicas, storage, id)
 }

@@ -4,7 +4,7 @@ package api
 
 import "strconv"
 
-// PubAck is the answer to a publish. [J-21]
+// PubAck is the response to a publish. [J-21]
 type PubAck struct {
 	Error     *Error // why it was refused, nil if it was not
 	Stream    []byte // as JSON
@@ -16,7 +16,7 @@ type PubAck struct {
 	Count     int    // of its messages
 }
 
-// AppendJSON appends the answer as JSON.
+// AppendJSON appends the response as JSON.
 func (a *PubAck) AppendJSON(b []byte) []byte {
 	if a.Error != nil {
 		b = a.Error.AppendJSON(append(b, `{"error":`...))

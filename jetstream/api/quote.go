@@ -2,10 +2,10 @@ package api
 
 import "encoding/json"
 
-// QuoteJSON writes a text as JSON.
+// QuoteJSON returns s as a JSON string.
 func QuoteJSON(s string) []byte {
 	text, err := json.Marshal(s)
-	if err != nil { // a text always has a JSON form
+	if err != nil { // a string always encodes
 		return []byte(`""`)
 	}
 	return text

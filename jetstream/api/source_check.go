@@ -50,7 +50,7 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 			if c.MaxMsgSize > 0 && o.MaxMsgSize > 0 && c.MaxMsgSize < o.MaxMsgSize {
 				return ErrMirrorMaxMessageSizeTooBig
 			}
-			c.MirrorDirect = o.AllowDirect // it answers for the origin
+			c.MirrorDirect = o.AllowDirect // it serves direct gets for the origin
 		}
 		return nil
 	}
@@ -90,7 +90,7 @@ func orAll(s string) string {
 	return s
 }
 
-// checkSources checks where a stream copies from. [J-93]
+// checkSources checks a stream's sources. [J-93]
 func checkSources(c *StreamConfig, env *StreamEnv) *Error {
 	if len(c.Sources) > 0 && c.AllowMsgSchedules {
 		return ErrSourceWithMsgSchedules
@@ -144,17 +144,16 @@ func (c *StreamConfig) checkSourceConsumer(i int, s *StreamSource) *Error {
 	return nil
 }
 
-// sameAs reports whether two sources copy the same messages in the same way.
+// sameAs reports whether two sources take the same messages in the same way.
 func (s *StreamSource) sameAs(o *StreamSource) bool {
-	return s.Name == o.Name && s.FilterSubject == o.FilterSubject && looksLike(s.External, o.External) &&
+	return s.Name == o.Name && s.FilterSubject == o.FilterSubject && equalAsJSON(s.External, o.External) &&
 		slices.Equal(s.SubjectTransforms, o.SubjectTransforms)
 }
 
-// ownAPI is the prefix of the account's own API, which is not elsewhere.
+// ownAPI is the prefix of the account's own API, which an external stream cannot have.
 const ownAPI = "$JS.API"
 
-// checkExternal checks the prefixes by which a stream elsewhere is reached.
-// [J-96]
+// checkExternal checks the prefixes by which an external stream is reached. [J-96]
 func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 	if x.DeliverPrefix != "" {
 		if !subject.ValidLiteral(x.DeliverPrefix) {
@@ -178,8 +177,8 @@ func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 	return nil
 }
 
-// checkCycles refuses a stream that would copy from itself over others, and one
-// that would copy from a stream and then, over others, once more from it.
+// checkCycles refuses a stream that would source from itself, directly or through others, and one that
+// would source from a stream both directly and through a later source.
 func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	taken := map[string]bool{c.Name: true}
 	for _, s := range c.origins() {
@@ -194,8 +193,8 @@ func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-// descends reports whether a stream copies, over others too, all from one of some. A
-// source with a filter may be there for other messages.
+// descends reports whether a stream takes all messages of a stream in from, directly or through others. A
+// source with a filter does not count: it may select other messages.
 func (e *StreamEnv) descends(name string, from, seen map[string]bool) bool {
 	o := e.Origin(name)
 	if o == nil || seen[name] {
@@ -213,11 +212,11 @@ func (e *StreamEnv) descends(name string, from, seen map[string]bool) bool {
 	return false
 }
 
-// flow is what leaves a stream for others: messages whose subjects a pattern matches.
+// flow is the messages of a stream whose subjects match a pattern.
 type flow struct{ stream, subjects string }
 
-// circulates reports whether a message of a stream could come back to it, and then for
-// ever: streams may copy from each other what differs in its subjects.
+// circulates reports whether a message of a stream could come back to it, and so loop forever. Streams may
+// source from each other as long as the subjects differ.
 func (e *StreamEnv) circulates(c *StreamConfig) bool {
 	for f := range e.upstream(c, flow{c.Name, ">"}) {
 		if f.stream == c.Name && e.upstream(c, f)[f] {
@@ -227,7 +226,7 @@ func (e *StreamEnv) circulates(c *StreamConfig) bool {
 	return false
 }
 
-// upstream returns all that may become a part of a flow, by way of others too.
+// upstream returns all flows that may feed a flow, directly or through other streams.
 func (e *StreamEnv) upstream(c *StreamConfig, of flow) map[flow]bool {
 	found := make(map[flow]bool)
 	for next := []flow{of}; len(next) > 0; {
@@ -240,7 +239,7 @@ func (e *StreamEnv) upstream(c *StreamConfig, of flow) map[flow]bool {
 			}
 		}
 		for _, s := range o.origins() {
-			for _, subj := range s.becoming(f.subjects) {
+			for _, subj := range s.originSubjects(f.subjects) {
 				from := flow{s.Name, subj}
 				if !found[from] {
 					found[from] = true
@@ -252,9 +251,8 @@ func (e *StreamEnv) upstream(c *StreamConfig, of flow) map[flow]bool {
 	return found
 }
 
-// becoming returns the subjects in the origin whose copies have a subject that a pattern
-// matches.
-func (s *StreamSource) becoming(pattern string) []string {
+// originSubjects returns the subjects in the origin that match a pattern after the source's transforms.
+func (s *StreamSource) originSubjects(pattern string) []string {
 	maps := s.SubjectTransforms
 	if len(maps) == 0 {
 		maps = []SubjectTransform{{Source: s.FilterSubject}}
@@ -273,7 +271,7 @@ func (s *StreamSource) becoming(pattern string) []string {
 	return list
 }
 
-// origins returns the streams of the same account that this one copies from.
+// origins returns the streams of the same account that this one mirrors or sources.
 func (c *StreamConfig) origins() []*StreamSource {
 	var list []*StreamSource
 	if c.Mirror != nil && c.Mirror.External == nil {

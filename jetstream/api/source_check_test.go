@@ -37,8 +37,8 @@ func TestMirrorChecks(t *testing.T) {
 		{`"mirror":{"name":"O"},"max_msg_size":10`, `400/10030 stream mirror must have max message size >= source`},
 		{`"mirror":{"name":"O"},"max_msg_size":1000`, ``},
 		{`"mirror":{"name":"M"}`, `500/10052 detected cycle`},
-	}, func(members string) *Error {
-		_, err := prepare(t, `{"name":"M",`+members+`}`, testEnv(t, `{"name":"O","max_msg_size":1000}`))
+	}, func(fields string) *Error {
+		_, err := prepare(t, `{"name":"M",`+fields+`}`, testEnv(t, `{"name":"O","max_msg_size":1000}`))
 		return err
 	})
 }
@@ -74,12 +74,12 @@ func TestSourceChecks(t *testing.T) {
 		return err
 	})
 	_, err := prepare(t, `{"name":"M","allow_msg_schedules":true,"sources":[{"name":"O"}]}`, testEnv(t))
-	if got := said(err); got != `400/10187 stream source can not also schedule messages` {
+	if got := describe(err); got != `400/10187 stream source can not also schedule messages` {
 		t.Error(got)
 	}
 }
 
-// [J-96] [jetstream-api.md 5.2] Two texts were heard of the reference 2.9.10 as well.
+// [J-96] [jetstream-api.md 5.2] Two texts were observed from nats-server 2.9.10 as well.
 func TestExternalChecks(t *testing.T) {
 	rows := []row{
 		{`"$JS.D.API","deliver":"d"`, ``},
@@ -101,8 +101,8 @@ func TestExternalChecks(t *testing.T) {
 		})
 }
 
-// A stream must not copy from itself, however long the way, nor from one that it
-// has copied already. What others copy in a circle of theirs is none of it.
+// A stream must not source from itself, however long the chain, nor from one that it already sources. A
+// cycle among other streams does not count.
 func TestCycles(t *testing.T) {
 	const others = 1000
 	streams := []string{`{"name":"last","sources":[{"name":"M"}]}`, `{"name":"X","mirror":{"name":"Y"}}`, `{"name":"Y","mirror":{"name":"X"}}`,
@@ -120,17 +120,17 @@ func TestCycles(t *testing.T) {
 		{`"mirror":{"name":"0"}`, `500/10052 detected cycle`},
 		{`"sources":[{"name":"X"},{"name":"last"}]`, `500/10052 detected cycle`},
 		{`"sources":[{"name":"Z"},{"name":"X"}]`, ``},
-		{`"sources":[{"name":"X"},{"name":"Z"}]`, `500/10052 detected cycle`}, // as the reference 2.9.10
+		{`"sources":[{"name":"X"},{"name":"Z"}]`, `500/10052 detected cycle`}, // as nats-server 2.9.10
 		{`"sources":[{"name":"Z"},{"name":"ZZ"}]`, ``},
 		{`"sources":[{"name":"0","external":{"api":"$JS.D.API","deliver":""}}]`, ``},
-	}, func(members string) *Error {
-		_, err := prepare(t, `{"name":"M",`+members+`}`, env)
+	}, func(fields string) *Error {
+		_, err := prepare(t, `{"name":"M",`+fields+`}`, env)
 		return err
 	})
 }
 
-// Streams may copy from each other, or by two ways from a third one, what their filters
-// keep apart. No message may come back to where it was.
+// Streams may source from each other, or by two paths from a third one, if their filters keep the messages
+// apart. No message may come back to its stream.
 func TestCyclesOfSubjects(t *testing.T) {
 	env := testEnv(t, `{"name":"A","subjects":["a.>"]}`, `{"name":"B","sources":[{"name":"M","filter_subject":"m.>"},{"name":"A","filter_subject":"a.1"}]}`,
 		`{"name":"C","sources":[{"name":"M","filter_subject":"m.1","subject_transforms":[{"src":"m.1","dest":"c.1"}]}]}`,
@@ -145,8 +145,8 @@ func TestCyclesOfSubjects(t *testing.T) {
 		{`"sources":[{"name":"B","subject_transforms":[{"src":"m.>","dest":"n.>"}]}]`, ``},
 		{`"sources":[{"name":"B","subject_transforms":[{"src":"m.*","dest":"m.{{wildcard(1)}}"}]}]`, `500/10052 detected cycle`},
 		{`"sources":[{"name":"B","subject_transforms":[{"src":"m.2","dest":"m.1"},{"src":"m.1","dest":"m.2"}]}]`, `500/10052 detected cycle`},
-	}, func(members string) *Error {
-		_, err := prepare(t, `{"name":"M","subjects":["m.>"],`+members+`}`, env)
+	}, func(fields string) *Error {
+		_, err := prepare(t, `{"name":"M","subjects":["m.>"],`+fields+`}`, env)
 		return err
 	})
 }

@@ -37,7 +37,7 @@ func errInvalid(format string, args ...any) *Error {
 	return ErrStreamInvalidConfig.With(fmt.Sprintf(format, args...))
 }
 
-// check is one step; the first that fails is the answer.
+// check is one validation step. The first error is the result.
 type check func(c *StreamConfig, env *StreamEnv) *Error
 
 var streamChecks = []check{
@@ -46,8 +46,8 @@ var streamChecks = []check{
 	checkTransform, checkRePublish, checkPlacement,
 }
 
-// Prepare fills in defaults and checks the configuration in the order of the
-// reference. [J-9] [J-10] [jetstream-api.md 5.2]
+// Prepare fills in defaults and checks the configuration in the same order as nats-server. [J-9] [J-10]
+// [jetstream-api.md 5.2]
 func (c *StreamConfig) Prepare(env *StreamEnv, pedantic bool) *Error {
 	in := *env
 	in.pedantic = pedantic
@@ -64,8 +64,8 @@ func ValidName(name string) bool {
 	return name != "" && !strings.ContainsAny(name, " \t\r\n\f.*>\\/\x00")
 }
 
-// MaxSeq is the highest sequence that a stream may be set to go on from: there must be
-// room for messages behind it.
+// MaxSeq is the highest sequence that a stream may be set to continue from, which leaves sequences for
+// later messages.
 const MaxSeq = math.MaxInt64
 
 func checkStreamTexts(c *StreamConfig, _ *StreamEnv) *Error {
@@ -97,17 +97,17 @@ func fillStream(c *StreamConfig, _ *StreamEnv) *Error {
 	if len(c.Subjects) == 0 && c.Mirror == nil && len(c.Sources) == 0 {
 		c.Subjects = []string{c.Name}
 	}
-	def(&c.Retention, LimitsRetention)
-	def(&c.Discard, DiscardOld)
-	def(&c.Storage, FileStorage)
-	def(&c.Compression, NoCompression)
+	setDefault(&c.Retention, LimitsRetention)
+	setDefault(&c.Discard, DiscardOld)
+	setDefault(&c.Storage, FileStorage)
+	setDefault(&c.Compression, NoCompression)
 	if p := c.Placement; p != nil && p.Cluster == "" && len(p.Tags) == 0 && p.Preferred == "" {
 		c.Placement = nil
 	}
 	return nil
 }
 
-func def[T comparable](v *T, d T) {
+func setDefault[T comparable](v *T, d T) {
 	var zero T
 	if *v == zero {
 		*v = d
@@ -115,7 +115,7 @@ func def[T comparable](v *T, d T) {
 }
 
 func checkReplicas(c *StreamConfig, _ *StreamEnv) *Error {
-	def(&c.Replicas, 1)
+	setDefault(&c.Replicas, 1)
 	if c.Replicas > MaxReplicas {
 		return errInvalid("maximum replicas is %d", MaxReplicas)
 	}
@@ -290,7 +290,7 @@ func checkTransform(c *StreamConfig, _ *StreamEnv) *Error {
 
 // NewTransform compiles a mapping; an empty source is every subject.
 func NewTransform(t SubjectTransform) (*subject.Transform, error) {
-	def(&t.Source, ">")
+	setDefault(&t.Source, ">")
 	return subject.NewTransform(t.Source, t.Destination)
 }
 
@@ -305,7 +305,7 @@ func checkRePublish(c *StreamConfig, env *StreamEnv) *Error {
 		}
 		r.Source = ">"
 	}
-	if c.meetsCopies() {
+	if c.republishLoops() {
 		return errInvalid("stream configuration for republish destination forms a cycle")
 	}
 	if _, err := subject.NewTransform(r.Source, r.Destination); err != nil {
@@ -314,8 +314,8 @@ func checkRePublish(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-// meetsCopies reports whether what the stream republishes may come back to it.
-func (c *StreamConfig) meetsCopies() bool {
+// republishLoops reports whether a message that the stream republishes may come back to it.
+func (c *StreamConfig) republishLoops() bool {
 	meets := func(subj string) bool {
 		return slices.ContainsFunc(c.Subjects, func(s string) bool { return subject.Overlaps(subj, s) })
 	}
@@ -326,7 +326,7 @@ func (c *StreamConfig) meetsCopies() bool {
 	if t == nil || r.Source != r.Destination {
 		return true
 	}
-	// Copies keep the subject that the transform has given them, if it takes all.
+	// Republished messages keep the subject from the transform, provided that it covers all subjects.
 	covers := func(s string) bool { return t.Source == "" || subject.IsSubset(s, t.Source) }
 	return slices.ContainsFunc(c.Subjects, func(s string) bool { return !covers(s) }) || meets(destinationPattern(t.Destination))
 }
@@ -354,8 +354,8 @@ func checkPlacement(c *StreamConfig, _ *StreamEnv) *Error {
 	return nil
 }
 
-// reserved are subjects that streams may capture only without acknowledging,
-// and what of them is free.
+// reserved lists the subjects that a stream may capture only with no_ack, each with the subset that is
+// exempt.
 var reserved = []struct{ pattern, free, why string }{
 	{"$JS.>", "$JS.EVENT.>", "subjects that overlap with jetstream api require no-ack to be true"},
 	{"$JSC.>", "", "subjects that overlap with jetstream api require no-ack to be true"},

@@ -22,7 +22,7 @@ func testEnv(t *testing.T, streams ...string) *StreamEnv {
 	return env
 }
 
-// prepare reads a configuration as a create call has it and checks it.
+// prepare reads a configuration as a create request has it and checks it.
 func prepare(t *testing.T, body string, env *StreamEnv) (*StreamConfig, *Error) {
 	t.Helper()
 	var q StreamRequest
@@ -42,14 +42,14 @@ func prepared(t *testing.T, body string, streams ...string) *StreamConfig {
 	return c
 }
 
-// row is a configuration and what is said to it; "" is nothing.
+// row is a configuration and the expected error, "" for none.
 type row struct{ body, want string }
 
 // run checks rows by a function.
 func run(t *testing.T, rows []row, check func(body string) *Error) {
 	t.Helper()
 	for _, r := range rows {
-		if got := said(check(r.body)); got != r.want {
+		if got := describe(check(r.body)); got != r.want {
 			t.Errorf("%.200s\n got %q\nwant %q", r.body, got, r.want)
 		}
 	}
@@ -183,13 +183,13 @@ func TestStreamMappings(t *testing.T) {
 			`500/10052 stream configuration for republish with transform from 'x.*' to 'b.c.$9' not valid`},
 		{`"republish":{"src":"x..*","dest":"b.c"}`, `500/10052 stream configuration for republish with transform from 'x..*' to 'b.c' not valid`},
 		{`"republish":{"src":"x.*","dest":"r.$1","headers_only":true}`, ``},
-		{`"republish":{"dest":">"},"subject_transform":{"src":"x.>","dest":"y.>"}`, ``}, // copies are below y
+		{`"republish":{"dest":">"},"subject_transform":{"src":"x.>","dest":"y.>"}`, ``}, // republished below y
 		{`"republish":{"dest":">"},"subject_transform":{"src":"x.>","dest":"x.y.>"}`, cycle},
 		{`"republish":{"dest":">"},"subject_transform":{"src":"x.*","dest":"{{wildcard(1)}}.y"}`, cycle},
 		{`"republish":{"dest":">"},"subject_transform":{"src":"x.1","dest":"y.1"}`, cycle}, // others stay below x
 		{`"republish":{"src":"y.>","dest":"x.>"},"subject_transform":{"src":"x.>","dest":"y.>"}`, cycle},
-	}, func(members string) *Error {
-		_, err := prepare(t, `{"name":"X","subjects":["x.>"],`+members+`}`, testEnv(t))
+	}, func(fields string) *Error {
+		_, err := prepare(t, `{"name":"X","subjects":["x.>"],`+fields+`}`, testEnv(t))
 		return err
 	})
 	if c := prepared(t, `{"name":"X","republish":{"dest":"r.>"}}`); c.RePublish.Source != ">" {
@@ -239,7 +239,7 @@ func TestStreamDefaults(t *testing.T) {
 			`"subjects":["D"],"duplicate_window":120000000000,"allow_msg_schedules":true,"allow_rollup_hdrs":true`},
 	} {
 		got := prepared(t, c.body, `{"name":"O"}`, `{"name":"L","allow_direct":true}`)
-		// Of two members with the same name JSON takes the last.
+		// Of two fields with the same name JSON takes the last.
 		sameJSON(t, marshal(t, got), `{"name":"D","retention":"limits","max_consumers":-1,"max_msgs":-1,"max_bytes":-1,"max_age":0,
 			"max_msgs_per_subject":-1,"max_msg_size":-1,"discard":"old","storage":"file","num_replicas":1,"compression":"none",
 			"allow_direct":false,"mirror_direct":false,"sealed":false,"deny_delete":false,"deny_purge":false,"allow_rollup_hdrs":false,
@@ -247,8 +247,8 @@ func TestStreamDefaults(t *testing.T) {
 	}
 }
 
-// A configuration in which all is wrong gets one fault after the other mended:
-// what is said is always the first of those that are left. [J-10]
+// The errors of a thoroughly wrong configuration are fixed one by one: the reported error is always the
+// first of those that are left. [J-10]
 func TestStreamChecksInOrder(t *testing.T) {
 	good := prepared(t, `{"name":"S","subjects":["s"]}`)
 	c := StreamConfig{Name: "a.b", Description: strings.Repeat("d", 5000), Replicas: 6, MaxAge: -1, Duplicates: -1, DenyPurge: true, AllowRollup: true,
@@ -259,7 +259,7 @@ func TestStreamChecksInOrder(t *testing.T) {
 	env.Account.MaxBytesRequired = true
 	for _, step := range []struct {
 		want string
-		mend func()
+		fix  func()
 	}{
 		{`stream name is required and can not contain '.', '*', '>', '\', '/'`, func() { c.Name = "S" }},
 		{"stream description is too long, maximum allowed is 4096", func() { c.Description = "" }},
@@ -283,9 +283,9 @@ func TestStreamChecksInOrder(t *testing.T) {
 		if err := try.Prepare(env, false); err == nil || err.Description != step.want {
 			t.Fatalf("%v, want %q", err, step.want)
 		}
-		step.mend()
+		step.fix()
 	}
 	if err := c.Prepare(env, false); err != nil {
-		t.Errorf("all is mended: %v", err)
+		t.Errorf("all is fixed: %v", err)
 	}
 }

@@ -45,7 +45,7 @@ type StreamConfig struct {
 	Metadata               map[string]string    `json:"metadata,omitempty"`
 }
 
-// StreamRequest is the body of a create or update call.
+// StreamRequest is the body of a create or update request.
 type StreamRequest struct {
 	StreamConfig
 	Pedantic bool `json:"pedantic,omitempty"`
@@ -58,7 +58,7 @@ type Placement struct {
 	Preferred string   `json:"preferred,omitempty"`
 }
 
-// StreamSource is where a mirror or a source copies from. [jetstream-api.md 9]
+// StreamSource is where a mirror or a source reads from. [jetstream-api.md 9]
 type StreamSource struct {
 	Name              string             `json:"name"`
 	OptStartSeq       uint64             `json:"opt_start_seq,omitempty"`
@@ -100,8 +100,8 @@ type StreamConsumerLimits struct {
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 }
 
-// fillDuplicates sets the window for duplicates of who has named none: two minutes, or
-// less where the server or max_age demands it.
+// fillDuplicates sets the window for duplicates if none is set: two minutes, or less where the server or
+// max_age demands it.
 func fillDuplicates(c *StreamConfig, env *StreamEnv) *Error {
 	c.Duplicates = 2 * time.Minute
 	for _, l := range []struct {

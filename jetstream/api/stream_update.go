@@ -26,7 +26,7 @@ func CheckUpdate(old, next *StreamConfig) *Error {
 		return errInvalid(prefix + "cancel deny message deletes")
 	case old.DenyPurge && !next.DenyPurge:
 		return errInvalid(prefix + "cancel deny purge")
-	case next.Mirror != nil && !looksLike(old.Mirror, next.Mirror):
+	case next.Mirror != nil && !equalAsJSON(old.Mirror, next.Mirror):
 		return ErrStreamMirrorNotUpdatable
 	case old.AllowMsgTTL && !next.AllowMsgTTL:
 		return errInvalid("message TTL status can not be disabled")
@@ -40,7 +40,7 @@ func CheckUpdate(old, next *StreamConfig) *Error {
 	return nil
 }
 
-// Seal sets what a sealed stream is.
+// Seal applies the settings that sealing a stream implies.
 func (c *StreamConfig) Seal() {
 	c.MaxAge, c.Discard = 0, DiscardNew
 	c.DenyDelete, c.DenyPurge, c.AllowRollup = true, true, false
@@ -50,19 +50,19 @@ func (c *StreamConfig) Seal() {
 func (c *StreamConfig) Equal(o *StreamConfig) bool {
 	a, b := *c, *o
 	a.Metadata, b.Metadata = userMetadata(a.Metadata), userMetadata(b.Metadata)
-	return looksLike(a, b)
+	return equalAsJSON(a, b)
 }
 
 // Equal compares what users see, not what servers stamp.
 func (c *ConsumerConfig) Equal(o *ConsumerConfig) bool {
 	a, b := *c, *o
 	a.Metadata, b.Metadata = userMetadata(a.Metadata), userMetadata(b.Metadata)
-	return looksLike(a, b)
+	return equalAsJSON(a, b)
 }
 
-// looksLike compares what is shown: an empty list is none, and a time is the
-// same after it was stored.
-func looksLike(a, b any) bool {
+// equalAsJSON compares the JSON of two values, so that an empty list equals none, and a time equals itself
+// after it was stored.
+func equalAsJSON(a, b any) bool {
 	x, errA := json.Marshal(a)
 	y, errB := json.Marshal(b)
 	return errA == nil && errB == nil && bytes.Equal(x, y)
@@ -160,7 +160,7 @@ func RequiredLevel(m map[string]string) int {
 	return n
 }
 
-// Captures reports whether the stream is among those of a listing by subject.
+// Captures reports whether the stream has a subject that overlaps the filter of a list request.
 func (c *StreamConfig) Captures(filter string) bool {
 	if filter == "" {
 		return true
@@ -173,5 +173,6 @@ func (c *StreamConfig) Overlap(o *StreamConfig) bool {
 	return slices.ContainsFunc(c.Subjects, o.Captures)
 }
 
-// HasPathSeparator reports whether a name is refused before all else.
+// HasPathSeparator reports whether a name has a slash or a backslash, which is checked before anything
+// else.
 func HasPathSeparator(name string) bool { return strings.ContainsAny(name, `\/`) }

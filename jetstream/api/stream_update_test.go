@@ -39,18 +39,18 @@ func TestStreamUpdates(t *testing.T) {
 		{`"allow_atomic":true,"allow_batched":true`, ``, ``},
 	} {
 		old, next := prepared(t, stream(c.from)), prepared(t, stream(c.to))
-		if got := said(CheckUpdate(old, next)); got != c.want {
+		if got := describe(CheckUpdate(old, next)); got != c.want {
 			t.Errorf("{%s} to {%s}: %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
 }
 
-// stream returns the configuration of S with members.
-func stream(members string) string {
-	if members != "" {
-		members = "," + members
+// stream returns the configuration of S with extra JSON fields.
+func stream(fields string) string {
+	if fields != "" {
+		fields = "," + fields
 	}
-	return `{"name":"S"` + members + `}`
+	return `{"name":"S"` + fields + `}`
 }
 
 // [J-12] What sealing does to the rest of the configuration.
@@ -106,20 +106,20 @@ func stored[T any](t *testing.T, c *T) *T {
 
 // [J-16] [jetstream-api.md 5.5]
 func TestStreamLevels(t *testing.T) {
-	for members, want := range map[string]string{
+	for fields, want := range map[string]string{
 		``: "0", `"allow_direct":true`: "0",
 		`"allow_msg_ttl":true`: "1", `"subject_delete_marker_ttl":1000000000`: "1",
 		`"allow_msg_counter":true`: "2", `"allow_atomic":true`: "2", `"allow_msg_schedules":true`: "2", `"persist_mode":"async"`: "2",
 		`"allow_batched":true`: "4", `"allow_batched":true,"allow_msg_ttl":true`: "4",
 		`"metadata":{"_nats.req.level":"9","_nats.ver":"1","_nats.level":"9"}`: "0",
 	} {
-		c := prepared(t, stream(members))
+		c := prepared(t, stream(fields))
 		c.Stamp()
 		if !maps.Equal(c.Metadata, map[string]string{"_nats.req.level": want}) {
-			t.Errorf("{%s}: %v, want level %s", members, c.Metadata, want)
+			t.Errorf("{%s}: %v, want level %s", fields, c.Metadata, want)
 		}
 		if shown := c.Shown().Metadata; shown["_nats.level"] != "5" || shown["_nats.ver"] != Version || shown["_nats.req.level"] != want || len(shown) != 3 {
-			t.Errorf("{%s} shows %v", members, shown)
+			t.Errorf("{%s} shows %v", fields, shown)
 		}
 		if len(c.Metadata) != 1 {
 			t.Error("to show a configuration changed it")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Captured answers to create calls. [jetstream-api.md 5.2] [jetstream-consumers.md 4]
+// Captured responses to create requests. [jetstream-api.md 5.2] [jetstream-consumers.md 4]
 const (
 	capturedStream = `{"type":"io.nats.jetstream.api.v1.stream_create_response","config":{"name":"S1","subjects":["s1.>"],
 		"retention":"limits","max_consumers":-1,"max_msgs":-1,"max_bytes":-1,"max_age":0,"max_msgs_per_subject":-1,"max_msg_size":-1,
@@ -39,7 +39,7 @@ func sameJSON(t *testing.T, got []byte, want string) {
 	}
 }
 
-// [J-9] [J-31] What the reference answers when nothing but this is asked for.
+// [J-9] [J-31] nats-server's responses to minimal create requests.
 func TestCreateWithDefaults(t *testing.T) {
 	var stream StreamCreateResponse
 	if err := Decode([]byte(capturedStream), &stream, true); err != nil {
@@ -70,9 +70,8 @@ func marshal(t *testing.T, v any) []byte {
 	return b
 }
 
-// Answers of the reference have the members of these types and no others, and
-// those that are zero in the same places.
-func TestAnswersReadBack(t *testing.T) {
+// nats-server's responses have the fields of these types and no others, and omit the same zero values.
+func TestResponsesReadBack(t *testing.T) {
 	for _, c := range []struct {
 		into any
 		text string
@@ -109,9 +108,9 @@ func TestAnswersReadBack(t *testing.T) {
 	}
 }
 
-// refusal returns an answer that says no, with the members that it has nonetheless.
-func refusal(middle, members string) string {
-	return `{"type":"` + TypeOf(middle) + `","error":{"code":503,"err_code":10039,"description":"JetStream not enabled for account"}` + members + `}`
+// refusal returns an error response, with the fields that it has nonetheless.
+func refusal(middle, fields string) string {
+	return `{"type":"` + TypeOf(middle) + `","error":{"code":503,"err_code":10039,"description":"JetStream not enabled for account"}` + fields + `}`
 }
 
 // [J-6]

@@ -6,16 +6,16 @@ const HeaderVersion = "NATS/1.0"
 // Subjects of the API, of flow control, and headers of requests.
 const (
 	Prefix       = "$JS.API."
-	PullPrefix   = "CONSUMER.MSG.NEXT." // behind Prefix
-	DirectPrefix = "DIRECT.GET."        // behind Prefix
+	PullPrefix   = "CONSUMER.MSG.NEXT." // after Prefix
+	DirectPrefix = "DIRECT.GET."        // after Prefix
 	FlowPrefix   = "$JS.FC."
 
 	RequestInfoHeader   = "Nats-Request-Info"
 	RequiredLevelHeader = "Nats-Required-Api-Level"
 )
 
-// StreamIdentityHeader names the stream that a copy reads from, in its requests and in
-// the answers: another one may have been made under the same name since.
+// StreamIdentityHeader identifies the origin stream in the requests of a mirror or source and in the
+// responses, since another stream may have been created under the same name.
 const StreamIdentityHeader = "Nats-Stream-Identity"
 
 // LeadershipChange is the status that tells a waiting pull to ask again. [JC-52]

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Delivery is one message handed to a client.
+// Delivery is one delivery of a message to a client.
 type Delivery struct {
 	ConsumerSeq uint64
 	StreamSeq   uint64
@@ -25,20 +25,17 @@ type Pending struct {
 	Time        int64  // of the last delivery, Unix nanoseconds
 }
 
-// ConsumerState is where a consumer stands: the floor below which everything is
-// done, what was delivered last, what is pending between, and how often
-// messages were redelivered. Its methods are the only place where it changes,
-// live and during recovery alike, so both always agree.
+// ConsumerState is the position of a consumer: the ack floor, the last delivery, the pending messages
+// between the two, and how often messages were redelivered. Only its methods change it, both live and
+// during recovery, so the two always agree.
 //
-// Pending is kept as a sorted slice, since deliveries come in stream order: an
-// acknowledgement is a binary search, and those at the front, which are nearly
-// all, free their place at once. Invariant: every pending stream sequence is
-// above AckFloor.Stream and not above Delivered.Stream.
+// Pending is kept as a sorted slice, since deliveries come in stream order: an acknowledgement is a binary
+// search, and those at the front, which are nearly all, free their slot at once. Invariant: every pending
+// stream sequence is above AckFloor.Stream and not above Delivered.Stream.
 type ConsumerState struct {
 	Delivered SeqPair
 	AckFloor  SeqPair
-	// Redelivered counts deliveries of those delivered more than once, and of those
-	// that were given up.
+	// Redelivered has the delivery count of the messages that were delivered more than once or given up.
 	Redelivered map[uint64]uint64
 
 	pending []Pending // sorted by StreamSeq; ConsumerSeq 0 = acknowledged
@@ -79,7 +76,7 @@ func (s *ConsumerState) GetPending(streamSeq uint64) (Pending, bool) {
 	return s.pending[i], true
 }
 
-// find returns the place of a pending message, or where it would be inserted.
+// find returns the index of a pending message, or where it would be inserted.
 func (s *ConsumerState) find(streamSeq uint64) (int, bool) {
 	n := len(s.pending)
 	if n > 0 && s.pending[n-1].StreamSeq < streamSeq {
@@ -94,7 +91,7 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 	s.Delivered.Consumer = d.ConsumerSeq
 	s.Delivered.Stream = max(s.Delivered.Stream, d.StreamSeq)
 	if noAck {
-		s.advance() // past it, unless the policy was another one before
+		s.advance() // moves the floor past it, unless an earlier ack policy has left messages pending
 		return
 	}
 	if d.Count > 1 {
@@ -109,7 +106,7 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 		return
 	}
 	if d.StreamSeq <= s.AckFloor.Stream {
-		return // acknowledged while it was on its way
+		return // acknowledged while the redelivery was in flight
 	}
 	p := Pending{StreamSeq: d.StreamSeq, ConsumerSeq: max(d.ConsumerSeq, 1), Time: d.Time}
 	if i < len(s.pending) && s.pending[i].StreamSeq == d.StreamSeq {
@@ -140,7 +137,7 @@ func (s *ConsumerState) Ack(streamSeq uint64, all bool) bool {
 	}
 	floor := s.AckFloor.Stream
 	s.advance()
-	if all && len(s.pending) > 0 { // the floor is what was named, not the gap behind it
+	if all && len(s.pending) > 0 { // the floor is the acknowledged message, not the end of the gap after it
 		s.AckFloor.Stream = max(floor, streamSeq)
 	}
 	return true
@@ -164,7 +161,7 @@ func (s *ConsumerState) GiveUp(streamSeq uint64, keep bool) bool {
 	return true
 }
 
-// finish marks one place as acknowledged.
+// finish marks the ith entry as acknowledged, and reports whether it was pending.
 func (s *ConsumerState) finish(i int) bool {
 	p := &s.pending[i]
 	if p.ConsumerSeq == 0 {
@@ -191,14 +188,14 @@ func (s *ConsumerState) advance() {
 	s.AckFloor.Stream = max(s.AckFloor.Stream, s.pending[n].StreamSeq-1)
 	s.AckFloor.Consumer = max(s.AckFloor.Consumer, s.pending[n].ConsumerSeq-1)
 	if n > 0 && (2*n >= len(s.pending) || n > 512) {
-		// Shift rather than reslice, so that the room is used again.
+		// Shift rather than reslice, so that the capacity is reused.
 		s.pending = s.pending[:copy(s.pending, s.pending[n:])]
 	}
 }
 
-// OfAnotherStream reports whether a name is one that no consumer can have: with a blank
-// in it. The engine keeps how far it has copied other streams under such names, whose
-// sequences say nothing about this one.
+// OfAnotherStream reports whether a name contains a space, which no consumer's name can. The engine stores
+// the positions of mirrors and sources under such names; their sequences belong to the origin stream, not
+// to this one.
 func OfAnotherStream(name string) bool { return strings.Contains(name, " ") }
 
 // Clamp brings a state that is ahead of its stream back to lastSeq, as it may

@@ -9,8 +9,8 @@ import (
 
 // ConsumerOp numbers the changes of a consumer's state in the log.
 //
-// A change is one byte and varints; deliveries are relative to what was
-// delivered last, so most of the usual one is its time:
+// A change is one byte and varints; deliveries are relative to what was delivered last, so a typical one
+// consists mostly of its time:
 //
 //	deliver  | 1 | consumer seq +Δ | stream seq ±Δ | time | count |    time and count follow as
 //	no ack   | 2 | consumer seq +Δ | stream seq ±Δ |                   varint nanoseconds and uvarint
@@ -80,9 +80,8 @@ func (s *ConsumerState) AppendReset(b []byte, n ConsumerState) []byte {
 	return s.AppendState(append(b, byte(ConsumerReset)))
 }
 
-// AppendState appends the whole state: six uvarints, then the pending messages
-// by stream sequence and the redelivery counts, all differences to the one
-// before.
+// AppendState appends the whole state: six uvarints, then the pending messages by stream sequence and the
+// redelivery counts, each as the difference from the previous entry.
 func (s *ConsumerState) AppendState(b []byte) []byte {
 	b = binary.AppendUvarint(b, s.Delivered.Consumer)
 	b = binary.AppendUvarint(b, s.Delivered.Stream)

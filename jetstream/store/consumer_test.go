@@ -124,8 +124,8 @@ func FuzzConsumerState(f *testing.F) {
 	})
 }
 
-// The floor of whoever acknowledges everything up to a message is that message,
-// that of others lies just below the lowest pending one. [J-44]
+// After an ack of everything up to a message the floor is that message; otherwise it is just below the
+// lowest pending one. [J-44]
 func TestFloorBesideGaps(t *testing.T) {
 	for _, all := range []bool{false, true} {
 		var s ConsumerState

@@ -5,9 +5,8 @@ import (
 	"fmt"
 )
 
-// What a read can say. A sequence is in exactly one of these states: present,
-// never assigned or beyond the last (ErrNotFound), removed (ErrDeleted), or
-// damaged (ErrLost). [J-66]
+// The errors of a read. A sequence is in exactly one of these states: present, never assigned or beyond the
+// last (ErrNotFound), removed (ErrDeleted), or damaged (ErrLost). [J-66]
 var (
 	// ErrNotFound: no such sequence, or nothing (more) matches the filter.
 	ErrNotFound = errors.New("message not found")
@@ -18,8 +17,8 @@ var (
 	ErrLost = errors.New("message is damaged on disk")
 	// ErrUnreadable: the message may be there, and a later read may work. See ReadFailure.
 	ErrUnreadable = errors.New("message cannot be read at the moment")
-	// ErrAway is an ErrLost of one copy of a stream: another one that does not answer may
-	// have the message.
+	// ErrAway is an ErrLost on one replica, while another replica that may have the message does not
+	// respond.
 	ErrAway = fmt.Errorf("%w, and other copies of it do not answer", ErrLost)
 )
 
@@ -40,9 +39,8 @@ var (
 
 // Operating errors.
 var (
-	// ErrFull: the disk is full, or the system has run out of something else, such
-	// as descriptors; the error that it wraps says of what. Nothing was changed and
-	// the next call tries again. [J-70]
+	// ErrFull: the disk is full, or the system has run out of another resource, such as file descriptors;
+	// the wrapped error says which. Nothing was changed and the next call tries again. [J-70]
 	ErrFull = errors.New("the system has run out of what storing takes")
 	// ErrUncommitted means that the operation must wait until all proposed entries are committed.
 	ErrUncommitted = errors.New("the stream has uncommitted changes")
@@ -57,15 +55,15 @@ var (
 	ErrClosed = errors.New("stream store is closed")
 	// ErrKey: the data is encrypted and none of the keys fits. [J-127]
 	ErrKey = errors.New("encryption key does not match the stream")
-	// ErrMeta: no generation of a metadata file can be read. The asset must
-	// stay offline; nothing may be deleted on the word of this. [J-68]
+	// ErrMeta: no generation of a metadata file can be read. The asset must stay offline; nothing may be
+	// deleted because of this error. [J-68]
 	ErrMeta = errors.New("metadata is damaged")
 	// ErrConsumer: no such consumer.
 	ErrConsumer = errors.New("consumer not found")
 )
 
-// ReadFailure returns what a client is told of a read's error: ErrLost or ErrUnreadable. It returns nil
-// if the read has worked or has shown that there is no such message. [J-66]
+// ReadFailure returns the error that a client gets for a failed read: ErrLost or ErrUnreadable. It returns
+// nil if the read has succeeded or has shown that there is no such message. [J-66]
 func ReadFailure(err error) error {
 	switch {
 	case err == nil, errors.Is(err, ErrNotFound), errors.Is(err, ErrDeleted):

@@ -1,5 +1,3 @@
-// Package expiry keeps the messages that have a life of their own in the order in
-// which they end. Both stores use it.
 package store
 
 // Expiry is a message with a TTL.
@@ -8,16 +6,16 @@ type Expiry struct {
 	Seq     uint64
 }
 
-// ExpiryHeap holds entries, the first to expire on top, at index 0. Messages that were
-// removed otherwise stay in until they come up. It is a plain binary heap rather
-// than container/heap, whose interface would box every entry.
+// ExpiryHeap orders the messages that have a TTL by their expiry; the first to expire is at index 0.
+// Messages that were removed otherwise stay until they reach the top. It is a plain binary heap rather than
+// container/heap, whose interface would box every entry.
 type ExpiryHeap []Expiry
 
 func (h ExpiryHeap) less(i, j int) bool {
 	return h[i].Expires < h[j].Expires || h[i].Expires == h[j].Expires && h[i].Seq < h[j].Seq
 }
 
-// Add puts a message in.
+// Add adds a message.
 func (h *ExpiryHeap) Add(expires int64, seq uint64) {
 	*h = append(*h, Expiry{expires, seq})
 	s := *h
@@ -31,7 +29,7 @@ func (h *ExpiryHeap) Add(expires int64, seq uint64) {
 	}
 }
 
-// Pop takes the first to expire out. The heap must not be empty.
+// Pop removes and returns the first entry to expire. The heap must not be empty.
 func (h *ExpiryHeap) Pop() Expiry {
 	s := *h
 	top := s[0]

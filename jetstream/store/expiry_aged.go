@@ -29,7 +29,7 @@ func Aged(now int64, maxAge time.Duration, from *uint64, read func(seq uint64) (
 		}
 		front = false
 		if m.TTL > 0 && Later(m.Time, m.TTL) <= now {
-			continue // its TTL has listed it
+			continue // ExpiryHeap.Due has returned it
 		}
 		if ends := Later(m.Time, maxAge); ends > now || len(seqs) >= limit {
 			if ends = max(ends, 1); soonest == 0 || ends < soonest {

@@ -8,7 +8,7 @@ import "slices"
 type Filter struct {
 	subjects []string
 
-	// Cache is what the store remembers; it is none of the engine's business.
+	// Cache is private to the store.
 	Cache any
 }
 

@@ -9,8 +9,8 @@ type Limits struct {
 	MaxMsgs           int64
 	MaxBytes          int64
 	MaxMsgsPerSubject int64
-	// MaxAge is only used by Expired: time is the engine's, so that every
-	// replica removes the same messages.
+	// MaxAge is only used by Expired: the engine supplies the time, so that every replica removes the same
+	// messages.
 	MaxAge time.Duration
 	// DiscardNew refuses messages instead of removing old ones.
 	DiscardNew bool
@@ -24,18 +24,18 @@ type Totals struct {
 	Bytes    uint64
 }
 
-// Arrival is a message that asks for room.
+// Arrival describes a new message to Limits.Refuse.
 type Arrival struct {
 	Size   uint64 // accounted bytes
 	Rollup Rollup
 
-	// What its subject holds: the number of messages, the size of the oldest, and
-	// what each of the others has at least.
+	// What its subject holds: the number of messages, the size of the oldest, and a lower bound on the size
+	// of each of the others.
 	OnSubject, Oldest, Least uint64
 }
 
-// Refuse returns why a message must be refused by the rules of discard new, nil if it
-// fits. What it replaces makes room for it. [J-25: A 8.6]
+// Refuse returns why a message must be refused by the rules of discard new, nil if it fits. The messages
+// that it replaces count as free space. [J-25: A 8.6]
 func (l *Limits) Refuse(have Totals, a *Arrival) error {
 	if !l.DiscardNew {
 		return nil
@@ -62,9 +62,8 @@ func (l *Limits) Refuse(have Totals, a *Arrival) error {
 	return nil
 }
 
-// Exceeded reports whether the oldest message has to go. With discard new it
-// never has: a stream that was given lower limits keeps what it has, and takes
-// nothing new before there is room. [J-12]
+// Exceeded reports whether the oldest message must be removed. With discard new it never is: a stream whose
+// limits were lowered keeps its messages, and accepts no new ones until there is space. [J-12]
 func (l *Limits) Exceeded(have Totals) bool {
 	if l.DiscardNew {
 		return false

@@ -32,19 +32,19 @@ type Record struct {
 	Seq uint64
 	// Time is the time of storing in Unix nanoseconds, from the leader's clock.
 	Time int64
-	// TTL is the life of this message in nanoseconds; 0 is that of the stream.
+	// TTL is the lifetime of this message; 0 means the stream's max_age.
 	TTL     time.Duration
 	Subject []byte
 	// Header is the whole header block including the NATS/1.0 line, or empty.
 	Header  []byte
 	Payload []byte
 
-	// Rollup is not stored: it is what Append shall do.
+	// Rollup is an instruction to Append, and is not stored.
 	Rollup Rollup
 	// Err is why Append has refused this record.
 	Err error
-	// Evicted is how many messages Append has removed because the stream is full with this one,
-	// and EvictedSubject that of the last of them. Those that it replaces do not count.
+	// Evicted is how many messages Append has removed to make space for this one, and EvictedSubject is the
+	// subject of the last of them. Those that it replaces do not count.
 	Evicted        int
 	EvictedSubject []byte
 
@@ -59,8 +59,7 @@ func (r *Record) Expires() int64 {
 	return Later(r.Time, r.TTL)
 }
 
-// Later returns a time of Unix nanoseconds and a duration behind it. What is beyond the
-// last time that can be said, in the year 2262, is that.
+// Later returns at + d in Unix nanoseconds. It saturates at the largest value, in the year 2262.
 func Later(at int64, d time.Duration) int64 {
 	if at > 0 && int64(d) > math.MaxInt64-at {
 		return math.MaxInt64
@@ -68,10 +67,10 @@ func Later(at int64, d time.Duration) int64 {
 	return at + int64(d)
 }
 
-// The first and the last time that Unix nanoseconds can say.
+// The range of times that Unix nanoseconds can represent.
 var firstTime, lastTime = time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
 
-// Nanos returns a time in Unix nanoseconds, or the nearest one that these can say.
+// Nanos returns t in Unix nanoseconds, clamped to their range.
 func Nanos(t time.Time) int64 {
 	switch {
 	case t.After(lastTime):
@@ -82,8 +81,8 @@ func Nanos(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Bytes returns the record's own buffer with length n, for a store to fill. What
-// the record held before is gone.
+// Bytes returns the record's own buffer with length n, for a store to fill. It invalidates the record's
+// previous contents.
 func (r *Record) Bytes(n int) []byte {
 	if cap(r.buf) < n {
 		r.buf = make([]byte, n, max(n+n/4, 512))
@@ -107,9 +106,8 @@ func (r *Record) Equal(o *Record) bool {
 		bytes.Equal(r.Header, o.Header) && bytes.Equal(r.Payload, o.Payload)
 }
 
-// FileMsgBytes returns what a message counts for in a file stream: state.bytes,
-// max_bytes and account usage. It is the reference's formula, not the size of
-// our frames. [J-25: A 8.6]
+// FileMsgBytes returns what a message counts for in a file stream: state.bytes, max_bytes and account
+// usage. It is nats-server's formula, not the size of our frames. [J-25: A 8.6]
 func FileMsgBytes(subject, header, payload int) uint64 {
 	n := 30 + subject + payload
 	if header > 0 {

@@ -23,12 +23,12 @@ type State struct {
 	// Applied is the index given to the last Commit: where a replica resumes
 	// its log.
 	Applied uint64
-	// LastSync is when what is acknowledged last reached stable storage.
+	// LastSync is when acknowledged data last reached stable storage.
 	LastSync time.Time
 }
 
-// Lost lists what has been damaged: the lost member of a stream's state, and
-// the reason why /healthz is red. [J-66]
+// Lost lists what has been damaged: the "lost" field of a stream's state, and the reason why /healthz is
+// red. [J-66]
 type Lost struct {
 	// Seqs are the sequences, sorted, at most LostListed of them.
 	Seqs []uint64

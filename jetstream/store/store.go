@@ -26,7 +26,7 @@ type Stream interface {
 	// Commit makes everything staged durable and remembers applied, the index of
 	// the last log entry in it. It never waits if nothing is staged.
 	Commit(applied uint64) error
-	// Quick reports whether a Commit of a few messages would wait for no disk now.
+	// Quick reports whether a Commit of a few messages would currently return without waiting for the disk.
 	Quick() bool
 	// Consumer opens the state of a consumer, empty if there is none. The
 	// consumer's methods belong to the stream goroutine too.
@@ -38,9 +38,9 @@ type Stream interface {
 
 	// Load reads one message: ErrNotFound, ErrDeleted, ErrLost.
 	Load(seq uint64, into *Record) error
-	// Next reads the first message at or after from that the filter matches. A
-	// damaged one is returned as its sequence with ErrLost, so that the caller
-	// can count it and go on behind it. The end is ErrNotFound.
+	// Next reads the first message at or after from that the filter matches. A damaged one is returned as
+	// its sequence with ErrLost, so that the caller can count it and continue after it. At the end it
+	// returns ErrNotFound.
 	Next(f *Filter, from uint64, into *Record) (seq uint64, err error)
 	// LastFor reads the last message at or below upTo whose subject matches,
 	// which may be a filter. upTo 0 is no bound.
@@ -53,16 +53,15 @@ type Stream interface {
 	// SeqByTime returns the first sequence whose message is at or after the Unix
 	// nanoseconds, LastSeq+1 if there is none.
 	SeqByTime(unixNano int64) uint64
-	// SubjectState looks one literal subject up; without messages it has 0.
+	// SubjectState returns the state of one literal subject, with zeros if it has no messages.
 	SubjectState(subject string) SubjectState
 	// Subjects returns the state of each subject that the filter matches, in no
 	// order. The store's lock is held while the loop body runs.
 	Subjects(f *Filter) iter.Seq[SubjectState]
 	// Deleted returns the gaps between the first and the last sequence. [J-13]
 	Deleted() iter.Seq[SeqRange]
-	// Expired returns up to limit sequences whose TTL or max_age has passed at now
-	// (Unix nanoseconds), TTLs first, and when to ask again (0: nothing to wait for).
-	// They stay until removed. [J-26] [J-97]
+	// Expired returns up to limit sequences whose TTL or max_age has passed at now (Unix nanoseconds), TTLs
+	// first, and when to call again (0: nothing to wait for). They stay until removed. [J-26] [J-97]
 	Expired(now int64, limit int, into []uint64) (due []uint64, next int64)
 	// Consumers lists the consumers that have state, sorted.
 	Consumers() []string
@@ -93,8 +92,8 @@ type Consumer interface {
 	// Deliver records a delivery: of a message never delivered before, or, with
 	// count above 1, again. With noAck the floor follows at once. [J-44]
 	Deliver(d Delivery, noAck bool)
-	// Ack ends the pending message, and with all everything before it too. It
-	// reports whether anything was pending. [J-44]
+	// Ack acknowledges a pending message, and with all set every earlier one too. It reports whether
+	// anything was pending. [J-44]
 	Ack(streamSeq uint64, all bool) bool
 	// GiveUp takes a message that reached max_deliver out of pending; it stays
 	// listed as redelivered if keep is set. [jetstream-consumers.md 12]

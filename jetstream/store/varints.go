@@ -2,9 +2,9 @@ package store
 
 import "encoding/binary"
 
-// Varints reads what binary.AppendUvarint and its like have written, from the front
-// of Rest. Bad is set for good, and all that is read is zero, when there was less
-// than was asked for: one look at the end is enough.
+// Varints decodes what binary.AppendUvarint and similar functions have written, from the front of Rest. If
+// the input runs out, Bad is set for good and all further reads return zero, so one check at the end is
+// enough.
 type Varints struct {
 	Rest []byte
 	Bad  bool
@@ -24,7 +24,7 @@ func (v *Varints) Int() int64 {
 	return x
 }
 
-// advance goes past the n bytes of a number, which were none if n is not positive.
+// advance consumes the n bytes of a number; n <= 0 means that it was malformed.
 func (v *Varints) advance(n int) {
 	if n <= 0 {
 		v.fail()
@@ -35,8 +35,8 @@ func (v *Varints) advance(n int) {
 
 func (v *Varints) fail() { v.Rest, v.Bad = nil, true }
 
-// Count reads a count of things that take at least size bytes each: a hostile one
-// allocates nothing.
+// Count reads the number of items that take at least size bytes each. It fails if they cannot fit into
+// Rest, so that a hostile count causes no allocation.
 func (v *Varints) Count(size int) int {
 	x := v.Uint()
 	if x > uint64(len(v.Rest)/size) {
@@ -46,7 +46,7 @@ func (v *Varints) Count(size int) int {
 	return int(x)
 }
 
-// Bytes returns the next n bytes, which stay where they are.
+// Bytes returns the next n bytes without copying them.
 func (v *Varints) Bytes(n int) []byte {
 	if n > len(v.Rest) {
 		v.fail()

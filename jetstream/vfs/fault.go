@@ -28,8 +28,8 @@ const (
 // EIO of a failing disk.
 var ErrIO = errors.New("input/output error (injected)")
 
-// Killed is the error of a write during which the process was killed: the system
-// copies page by page and looks in between, so that many pages were written.
+// Killed is the error of a write during which the process was killed. The kernel copies page by page and
+// checks for signals in between; Pages is how many were written.
 type Killed struct{ Pages int }
 
 // Error implements error.

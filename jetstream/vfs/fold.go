@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// Folding makes a file system ignore upper and lower case in names, but keep them, as
-// those of macOS and Windows do.
+// Folding makes a file system case-insensitive but case-preserving, like those of macOS and Windows.
 type Folding struct{ FS }
 
 // stored returns a path as it is stored, if there is such a file.

@@ -2,5 +2,5 @@
 
 package vfs
 
-// Free returns the room on the disk where a folder is, in bytes, if it is known.
+// Free returns the free space on the disk of a directory, in bytes, if it is known.
 func Free(string) (bytes int64, ok bool) { return 0, false }

@@ -4,7 +4,7 @@ package vfs
 
 import "syscall"
 
-// Free returns the room on the disk where a folder is, in bytes, if it is known.
+// Free returns the free space on the disk of a directory, in bytes, if it is known.
 func Free(dir string) (bytes int64, ok bool) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {

@@ -6,11 +6,11 @@ import (
 	"syscall"
 )
 
-// InUse reports whether another process has a file open, of whatever user and in whatever
-// container of this machine. Where the system does not say, it is false.
+// InUse reports whether another process has a file open, of whatever user and in whatever container of this
+// machine. It reports false if that cannot be determined.
 //
-// The system gives a lease to write only on a file that nobody else has open. It is given
-// back at once; nothing is written.
+// The kernel grants a write lease only on a file that nobody else has open. The lease is released at once;
+// nothing is written.
 func InUse(name string) bool {
 	f, err := os.Open(name)
 	if err != nil {

@@ -2,5 +2,6 @@
 
 package vfs
 
-// InUse reports whether another process has a file open. This system does not say.
+// InUse reports whether another process has a file open. That cannot be determined on this system, so it
+// reports false.
 func InUse(string) bool { return false }

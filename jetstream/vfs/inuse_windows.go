@@ -7,8 +7,7 @@ import (
 
 const sharingViolation syscall.Errno = 32
 
-// InUse reports whether another process has a file open: then it cannot be opened for
-// oneself alone.
+// InUse reports whether another process has a file open: in that case it cannot be opened exclusively.
 func InUse(name string) bool {
 	path, err := syscall.UTF16PtrFromString(name)
 	if err != nil {

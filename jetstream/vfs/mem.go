@@ -382,8 +382,8 @@ func (m *Mem) Cut(name string, size int64) {
 	n.durable, n.pending = slices.Clone(n.data), nil
 }
 
-// Forget has the disk never get what was written to a file since the last sync, as
-// after a sync that has failed: it can still be read.
+// Forget drops a file's unsynced writes, as a failed sync does: they can still be read, but never reach the
+// disk.
 func (m *Mem) Forget(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

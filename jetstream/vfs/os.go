@@ -42,8 +42,8 @@ func (OS) Remove(name string) error { return os.Remove(name) }
 // Rename implements FS.
 func (OS) Rename(from, to string) error { return os.Rename(from, to) }
 
-// MkdirAll implements FS. It syncs the parent of each directory that it makes,
-// because a directory that is not in its parent takes its files with it.
+// MkdirAll implements FS. It syncs the parent of each directory that it makes, because losing that entry in
+// a crash would lose all files below it.
 func (o OS) MkdirAll(name string) error {
 	name = filepath.Clean(name)
 	if info, err := os.Stat(name); err == nil {
@@ -105,7 +105,7 @@ func (OS) Boot() uint64 {
 	return h.Sum64()
 }
 
-// osFile is an *os.File with the names of File.
+// osFile is an *os.File with the methods of File.
 type osFile struct{ f *os.File }
 
 func (o osFile) ReadAt(p []byte, off int64) (int, error)  { return o.f.ReadAt(p, off) }

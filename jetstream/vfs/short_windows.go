@@ -19,8 +19,8 @@ func NoRoom(err error) bool {
 	return errors.Is(err, ErrNoSpace) || errors.Is(err, diskFull) || errors.Is(err, handleDiskFull) || errors.Is(err, quotaExceeded)
 }
 
-// Short reports whether the system has run out of something: room, descriptors,
-// memory. That says nothing about the file, and passes.
+// Short reports whether an error is a shortage of disk space, file descriptors or memory. Such an error is
+// temporary and says nothing about the file.
 func Short(err error) bool {
 	return NoRoom(err) || errors.Is(err, tooManyOpenFiles) || errors.Is(err, notEnoughMemory)
 }

@@ -24,7 +24,8 @@ func TestSyncReportsItsError(t *testing.T) {
 	}
 }
 
-// Syncs leave the scheduler by themselves, so the collector has to get along with many at once.
+// A sync releases its processor through runtime internals, so many at once must not disturb the garbage
+// collector.
 func TestSyncsBesideTheCollector(t *testing.T) {
 	dir := t.TempDir()
 	var writers sync.WaitGroup

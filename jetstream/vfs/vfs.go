@@ -1,10 +1,9 @@
-// Package vfs is the disk under everything that streams keep.
+// Package vfs is the file system interface through which JetStream stores everything.
 //
-// OS is the real one. Mem is a disk in memory that knows which bytes and which
-// directory entries have been synced, and can crash: what was not synced is
-// dropped, reordered or torn. Faults wraps either and fails chosen calls. Whoever
-// stores something knows only FS and File, so every promise about a crash is
-// tested against a disk that keeps no promise of its own. [jetstream-store.md 4]
+// OS is the real one. Mem is a disk in memory that knows which bytes and which directory entries have been
+// synced, and can crash: what was not synced is dropped, reordered or torn. Faults wraps either and fails
+// chosen calls. The stores use only FS and File, so every guarantee about crashes is tested against a disk
+// that keeps nothing that was not synced. [jetstream-store.md 4]
 package vfs
 
 import (
@@ -12,7 +11,7 @@ import (
 	"io/fs"
 )
 
-// ErrNoSpace is what a full disk answers: syscall.ENOSPC on a real one.
+// ErrNoSpace is the error of a full disk: syscall.ENOSPC on a real one.
 var ErrNoSpace = errNoSpace
 
 // ErrExist and ErrNotExist are those of the standard library, so errors.Is works
@@ -63,7 +62,7 @@ type File interface {
 	Close() error
 }
 
-// Shortage returns err if Short reports it, else nil.
+// Shortage returns err if it is a resource shortage, and nil otherwise.
 func Shortage(err error) error {
 	if Short(err) {
 		return err

@@ -70,7 +70,7 @@ func TestSameBehaviour(t *testing.T) {
 	}
 }
 
-// TestCrashKeepsWhatWasSynced: of the rest anything may be left.
+// TestCrashKeepsWhatWasSynced: an unsynced write may be lost, kept or torn.
 func TestCrashKeepsWhatWasSynced(t *testing.T) {
 	lost, kept, torn := 0, 0, 0
 	for seed := range uint64(200) {
@@ -152,7 +152,7 @@ func TestMemRenamesDirectories(t *testing.T) {
 	}
 }
 
-// A kill loses nothing, and makes nothing durable: a power cut after it may still take the file or its bytes.
+// A kill loses nothing, and makes nothing durable: a power loss after it may still take the file or its bytes.
 func TestKillSyncsNothing(t *testing.T) {
 	disk := NewMem()
 	f, err := disk.Create("a")

@@ -82,8 +82,8 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 	if level == SyncAsync && s.active.end-s.written < asyncBytes && len(s.batch.erase) == 0 {
 		return nil
 	}
-	// What was staged since prepare may have used up the space behind the log, and
-	// without any the file would look as if it had been cut.
+	// What was staged since prepare may have used up the space after the log, and without any the file
+	// would look as if it had been cut.
 	err := s.noteShortage(s.fill(paddingBytes))
 	if errors.Is(err, store.ErrFull) {
 		return s.undo(err)

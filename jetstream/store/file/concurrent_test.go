@@ -96,8 +96,8 @@ func TestReadersDuringEverything(t *testing.T) {
 	}
 }
 
-// A reader has looked a message up when a purge removes its file. That the file is
-// gone is no fault of the disk: the reader looks again, and learns of the purge.
+// A purge removes a message's file between the lookup and the read. That is not a disk error: the reader
+// retries, and finds the message deleted.
 func TestFileRemovedBeforeItIsRead(t *testing.T) {
 	s, err := Open(Options{FS: vfs.NewMem(), Dir: "x", SegmentBytes: 8192, TailBytes: 2048, CheckpointBytes: 30000})
 	if err != nil {

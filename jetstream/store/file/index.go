@@ -72,9 +72,9 @@ func (x *index) row(i int) (hash uint64, first, count int, err error) {
 	return r.Hash, first, count, nil
 }
 
-// find returns the run of posts of a subject, count 0 if it has none here.
-// Hashes are spread evenly, so the row is guessed first; the search goes on from
-// there in growing steps until it has passed the place, then by halves.
+// find returns the run of posts of a subject, count 0 if it has none here. Hashes are spread evenly, so the
+// row is guessed first; the search continues from there in growing steps until it has passed the place,
+// then by halves.
 func (x *index) find(hash uint64) (first, count int, err error) {
 	lo, hi := 0, x.Rows
 	mid := min(int(float64(hash)/(1<<64)*float64(x.Rows)), x.Rows-1)

@@ -11,9 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Whatever is asked about a subject, the disk is read for its own messages and not
-// for those of others, but for one page of the index of each segment between two of
-// them. There is next to no cache here. [J-75]
+// A query about a subject reads only that subject's messages from disk, plus one index page for each
+// segment between two of them. The cache is as small as possible here. [J-75]
 func TestNothingIsScanned(t *testing.T) {
 	var reads atomic.Int64
 	faults := &vfs.Faults{FS: vfs.NewMem(), Hook: func(_ int, op vfs.Op, _ string) error {

@@ -45,13 +45,13 @@ func TestSyncWithoutSpace(t *testing.T) {
 			}
 			for round := range 3 {
 				for i := range 20 {
-					if err := put(fmt.Sprint(round, " with room ", i)); err != nil {
+					if err := put(fmt.Sprint(round, " with space ", i)); err != nil {
 						t.Fatalf("%v, round %d: with space: %v", level, round, err)
 					}
 				}
 				full = true
 				for i := range 20 {
-					if err := put(fmt.Sprint(round, " without room ", i)); err != nil && !errors.Is(err, store.ErrFull) {
+					if err := put(fmt.Sprint(round, " without space ", i)); err != nil && !errors.Is(err, store.ErrFull) {
 						t.Fatalf("%v, round %d: without space: %v", level, round, err)
 					}
 				}

@@ -10,35 +10,35 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ConsumerNote is what is written down about a consumer.
+// ConsumerNote is the content of a consumer's metadata file.
 type ConsumerNote struct {
 	Name string
-	// Passing consumers may be gone after a power cut.
+	// Passing is set for a short-lived consumer, whose file is not synced and may be lost in a power loss.
 	Passing bool
-	// Text is a ConsumerMeta as JSON, nil for one that is forgotten.
+	// Text is a ConsumerMeta as JSON, or nil to remove the file.
 	Text []byte
 }
 
-// Write writes it in a stream's folder.
+// Write writes or removes the consumer's file in a stream's directory.
 func (n *ConsumerNote) Write(fs vfs.FS, dir string) error {
-	folder, write := path.Join(dir, ConsumersDir), metafile.Write
+	dirName, write := path.Join(dir, ConsumersDir), metafile.Write
 	if n.Passing {
-		folder, write = path.Join(dir, PassingDir), metafile.WriteHint
+		dirName, write = path.Join(dir, PassingDir), metafile.WriteHint
 	}
-	name, err := ConsumerFile(fs, folder, n.Name)
+	name, err := ConsumerFile(fs, dirName, n.Name)
 	if err != nil {
 		return err
 	}
 	if n.Text == nil {
-		return metafile.Remove(fs, folder, name)
+		return metafile.Remove(fs, dirName, name)
 	}
-	return write(fs, folder, name, n.Text)
+	return write(fs, dirName, name, n.Text)
 }
 
-// EachConsumer calls f for each consumer that is in a stream's folder.
+// EachConsumer calls f for each consumer that is in a stream's directory.
 func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
-	for _, folder := range []string{ConsumersDir, PassingDir} {
-		dir := path.Join(streamDir, folder)
+	for _, dirName := range []string{ConsumersDir, PassingDir} {
+		dir := path.Join(streamDir, dirName)
 		names, err := metafile.List(fs, dir)
 		if err != nil {
 			return err
@@ -48,22 +48,22 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
 			if err != nil {
 				return fmt.Errorf("consumer %s: %w", name, err)
 			}
-			f(ConsumerNote{Name: meta.Name, Passing: folder == PassingDir, Text: text})
+			f(ConsumerNote{Name: meta.Name, Passing: dirName == PassingDir, Text: text})
 		}
 	}
 	return nil
 }
 
-// ErrInMemory is the error of ReadConsumer for the note of a consumer that ended with its server.
+// ErrInMemory is the error of ReadConsumer for an in-memory consumer, which ended with its server.
 var ErrInMemory = errors.New("it was in memory")
 
 // ReadConsumer reads the file of a consumer that is to be opened.
-func ReadConsumer(fs vfs.FS, folder, name string) (*ConsumerMeta, error) {
-	meta, _, err := readConsumer(fs, folder, name)
+func ReadConsumer(fs vfs.FS, dirName, name string) (*ConsumerMeta, error) {
+	meta, _, err := readConsumer(fs, dirName, name)
 	switch {
 	case err != nil:
 		return nil, err
-	case meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(folder) == PassingDir:
+	case meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(dirName) == PassingDir:
 		return nil, ErrInMemory
 	case meta.Config == nil || FileName(meta.Name) != name && DistinctFileName(meta.Name) != name:
 		return nil, errors.New("the configuration belongs to another consumer")
@@ -71,18 +71,18 @@ func ReadConsumer(fs vfs.FS, folder, name string) (*ConsumerMeta, error) {
 	return &meta, nil
 }
 
-func readConsumer(fs vfs.FS, folder, name string) (meta ConsumerMeta, text []byte, err error) {
-	m, err := metafile.Read(fs, folder, name)
+func readConsumer(fs vfs.FS, dirName, name string) (meta ConsumerMeta, text []byte, err error) {
+	m, err := metafile.Read(fs, dirName, name)
 	if err == nil {
 		err = json.Unmarshal(m.Data, &meta)
 	}
 	return meta, m.Data, err
 }
 
-// ClearConsumers removes what is written down about consumers in a stream's folder.
+// ClearConsumers removes the consumers' files from a stream's directory.
 func ClearConsumers(fs vfs.FS, dir string) error {
-	for _, folder := range []string{ConsumersDir, PassingDir} {
-		if err := metafile.ClearOwn(fs, path.Join(dir, folder)); err != nil {
+	for _, dirName := range []string{ConsumersDir, PassingDir} {
+		if err := metafile.ClearOwn(fs, path.Join(dir, dirName)); err != nil {
 			return err
 		}
 	}

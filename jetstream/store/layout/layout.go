@@ -19,7 +19,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A file stream's folder:
+// A file stream's directory:
 //
 //	<dir>/jetstream/<account>/<stream>/stream.meta      its configuration
 //	                                  /restoring.meta   until a restore is complete
@@ -28,11 +28,10 @@ import (
 //	                                  /consumers/*.meta its consumers' configurations
 //	                                  /passing/*.meta   those of consumers that soon end by themselves, or with the server
 //
-// Other programs keep their data here too: a nats-server has its streams in
-// <account>/streams/. So only files that midge has made are removed, one by one,
-// and a folder only when it is empty. A stream moves into a folder of its own
-// name with a number, such as ORDERS.1, where there is something else already:
-// that has to be in its configuration, or it is a copy that somebody made.
+// Other programs keep their data here too: a nats-server has its streams in <account>/streams/. So only
+// files that midge has made are removed, one by one, and a directory only when it is empty. If a stream's
+// name is taken by something else, its directory gets a number, such as ORDERS.1. The configuration must
+// record that name; otherwise the directory is a copy that somebody has made.
 const (
 	StreamFile    = "stream"
 	RestoringFile = "restoring"
@@ -40,17 +39,17 @@ const (
 	MsgsDir       = "msgs"
 	ConsumersDir  = "consumers"
 	PassingDir    = "passing"
-	DeletedPrefix = ".deleted-" // of folders that format 1 was deleting when it crashed
+	DeletedPrefix = ".deleted-" // of directories that format 1 was deleting when it crashed
 
 	ImportingPrefix = ".importing-" // of the unfinished copy of a nats-server's stream
 )
 
-// maxFileName is how much of a name makes a file name, in bytes: with the ends
-// that stores add, file systems take 255.
+// maxFileName bounds the part of a file name that comes from a name, in bytes. With the suffixes that
+// stores add it stays within the 255 that file systems allow.
 const maxFileName = 200
 
-// FileName makes a file name of an account's or consumer's name. What is too long
-// ends in a digest instead, behind a mark that no other file name has.
+// FileName makes a file name of an account's or consumer's name. A name that is too long is cut and ends in
+// a digest, after a mark that no other file name has.
 func FileName(name string) string {
 	e := strings.ReplaceAll(url.PathEscape(name), ".", "%2E")
 	if len(e) > maxFileName {
@@ -60,11 +59,10 @@ func FileName(name string) string {
 	return e
 }
 
-// DistinctFileName is FileName for a name beside which there is one that differs only in upper
-// and lower case.
+// DistinctFileName is FileName for a name that differs only in case from an existing one.
 func DistinctFileName(name string) string { return FileName(name) + foldedMark + digest(name)[:16] }
 
-// foldedMark is in no escaped name: a digest of the name follows.
+// foldedMark precedes the digest of a name. No escaped name contains it.
 const foldedMark = "%~"
 
 func digest(name string) string {
@@ -72,7 +70,7 @@ func digest(name string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// AccountDir returns what an account's folder is called beside others.
+// AccountDir returns the name of an account's directory, given the names of the existing ones.
 func AccountDir(names []string, account string) string {
 	name, apart := FileName(account), DistinctFileName(account)
 	if !slices.Contains(names, name) && slices.ContainsFunc(names, func(other string) bool { return other == apart || strings.EqualFold(other, name) }) {
@@ -81,7 +79,7 @@ func AccountDir(names []string, account string) string {
 	return name
 }
 
-// Accounts returns the accounts that have a folder in dir, by the names of the folders.
+// Accounts returns the accounts that have a directory in dir, by the names of the directories.
 func Accounts(fs vfs.FS, dir string) (list []string) {
 	names, err := fs.List(dir)
 	if err != nil { // there is none yet
@@ -102,21 +100,21 @@ type StreamMeta struct {
 	Config  *api.StreamConfig `json:"config"`
 }
 
-// PlacedMeta is a StreamMeta that also says in which folder the stream is.
+// PlacedMeta is a StreamMeta that also says in which directory the stream is.
 type PlacedMeta struct {
 	StreamMeta
 	Folder string `json:"folder,omitempty"` // its name, unless that is the stream's
-	Group  string `json:"group,omitempty"`  // that the copies of the stream form, "" for one copy
-	// Migrated is there while the copy waits for others that a cluster of nats-servers had.
+	Group  string `json:"group,omitempty"`  // the stream's Raft group, "" if it is not replicated
+	// Migrated is set while the replica waits for the other replicas of a migrated nats-server cluster.
 	Migrated *Migrated `json:"former,omitempty"`
 }
 
-// WriteStream saves what is stored about a stream in its folder dir. group is its Raft group, "" for
+// WriteStream saves what is stored about a stream in its directory dir. group is its Raft group, "" for
 // none.
 func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
 	meta := PlacedMeta{StreamMeta: stream, Group: group}
-	if folder := path.Base(dir); folder != stream.Name {
-		meta.Folder = folder
+	if dirName := path.Base(dir); dirName != stream.Name {
+		meta.Folder = dirName
 	}
 	text, err := json.Marshal(&meta)
 	if err != nil {
@@ -125,7 +123,8 @@ func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
 	return metafile.Write(fs, dir, StreamFile, text)
 }
 
-// ReadPlaced reads the configuration of a stream, and reports whether one of its two copies is damaged.
+// ReadPlaced reads the configuration of a stream, and reports whether one of its two generations is
+// damaged.
 func ReadPlaced(fs vfs.FS, dir string) (m *PlacedMeta, damaged bool, err error) {
 	text, err := metafile.Read(fs, dir, StreamFile)
 	if err != nil {
@@ -141,19 +140,19 @@ func ReadPlaced(fs vfs.FS, dir string) (m *PlacedMeta, damaged bool, err error) 
 	return m, text.Damaged, nil
 }
 
-// Content is what an account's folder holds under a name.
+// Content is what an account's directory holds under a name.
 type Content int
 
-// What a folder may hold.
+// What a directory may hold.
 const (
 	HoldsStream  Content = iota // a stream of midge's, damaged or not
-	HoldsRemains                // of a deletion or a restore that a crash has ended [J-73]
-	HoldsNothing                // an empty folder, as a crash leaves it when a stream is created
+	HoldsRemains                // of a deletion or a restore that a crash has interrupted [J-73]
+	HoldsNothing                // an empty directory, as a crash leaves it when a stream is created
 	HoldsOthers                 // anything else
 )
 
-// Look returns what lies in a folder. Only what midge has written itself proves
-// that the folder is midge's.
+// Look returns what a directory holds. Only files that midge has written prove that the directory is
+// midge's.
 func Look(fs vfs.FS, dir string) Content {
 	names, err := fs.List(dir)
 	switch {
@@ -185,9 +184,8 @@ func Look(fs vfs.FS, dir string) Content {
 	return HoldsOthers
 }
 
-// Hollow reports whether a folder with these names in it holds nothing but what a power
-// cut leaves while a stream is made or removed: its folders, empty, and metadata that was
-// never complete.
+// Hollow reports whether a directory with these entries holds only what a power loss leaves while a stream
+// is created or removed: empty subdirectories and unfinished metadata.
 func Hollow(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
 		if metafile.Unfinished(fs, dir, n) {
@@ -201,11 +199,11 @@ func Hollow(fs vfs.FS, dir string, names []string) bool {
 	return true
 }
 
-// ErrForeign is the error of Clear for a folder in which there is more.
+// ErrForeign is the error of Clear for a directory that also holds files of other programs.
 var ErrForeign = errors.New("holds files that are not midge's")
 
-// Clear removes what midge has made in the folder of a stream, the marks last, and then
-// the folder. Files of others stay, and are an ErrForeign.
+// Clear removes midge's files from a stream's directory, the metadata named in marks last, and then the
+// directory. If other files are there, they stay and it returns ErrOtherFiles.
 func Clear(fs vfs.FS, dir string, marks ...string) error {
 	for _, sub := range []string{MsgsDir, ConsumersDir, PassingDir} {
 		if err := metafile.ClearOwn(fs, path.Join(dir, sub)); err != nil {
@@ -224,10 +222,10 @@ func Clear(fs vfs.FS, dir string, marks ...string) error {
 	return nil
 }
 
-// NATSDirs are what a nats-server calls its own folders in that of an account.
+// NATSDirs are the names of nats-server's own directories within that of an account.
 var NATSDirs = []string{"streams", "templates", "__snapshots__", "_js_"}
 
-// FreeDir returns the first candidate for a stream's folder in parent that holds nothing, is not
+// FreeDir returns the first candidate for a stream's directory in parent that holds nothing, is not
 // one of NATSDirs, and for whose name inUse returns false.
 func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (dir string, err error) {
 	for i := range MaxCandidates {
@@ -244,10 +242,10 @@ func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (di
 	return "", fmt.Errorf("no folder in %s is free for stream %s: other files have all its possible names", parent, stream)
 }
 
-// MaxCandidates is how many folders are tried for one stream.
+// MaxCandidates is how many directories are tried for one stream.
 const MaxCandidates = 1000
 
-// Candidate returns the nth name that a stream's folder may have: the stream's own, and
+// Candidate returns the nth name that a stream's directory may have: the stream's own, and
 // then others with a number.
 func Candidate(stream string, n int) string {
 	if n == 0 {
@@ -263,19 +261,19 @@ type ConsumerMeta struct {
 	Start   uint64              `json:"start"`
 	Resume  uint64              `json:"resume,omitempty"`
 	Config  *api.ConsumerConfig `json:"config"`
-	// Stored is set if a consumer with mem_storage has its state in the stream's store, which all copies have.
+	// Stored is set if a consumer with mem_storage has its state in the stream's store, which is
+	// replicated.
 	Stored bool `json:"stored,omitempty"`
 }
 
-// ConsumerFile names the file of a consumer in a folder. Where the file system takes the
-// name for another consumer's, which differs in upper and lower case, a digest tells
-// them apart.
-func ConsumerFile(fs vfs.FS, folder, consumer string) (string, error) {
+// ConsumerFile returns the name of a consumer's file in a directory. If a case-insensitive file system maps
+// that name to another consumer's file, a digest tells them apart.
+func ConsumerFile(fs vfs.FS, dirName, consumer string) (string, error) {
 	name, apart := FileName(consumer), DistinctFileName(consumer)
-	if _, err := metafile.Read(fs, folder, apart); !errors.Is(err, vfs.ErrNotExist) {
+	if _, err := metafile.Read(fs, dirName, apart); !errors.Is(err, vfs.ErrNotExist) {
 		return apart, err
 	}
-	m, err := metafile.Read(fs, folder, name)
+	m, err := metafile.Read(fs, dirName, name)
 	if vfs.Short(err) { // it may be the other's
 		return "", err
 	}
@@ -286,12 +284,12 @@ func ConsumerFile(fs vfs.FS, folder, consumer string) (string, error) {
 	return name, nil
 }
 
-// PassingThreshold is the longest inactivity threshold of consumers that are gone before a
-// machine that has lost its power is back. Nobody waits for a disk for their sake: they survive the
-// end of the process, and may not survive that of the machine.
+// PassingThreshold is the longest inactive threshold of a short-lived consumer: one that expires before a
+// machine is back from a power loss. Its file is not synced, so it survives the end of the process but
+// perhaps not a power loss.
 const PassingThreshold = time.Minute
 
-// Passing reports whether a consumer soon ends by itself when nobody uses it.
+// Passing reports whether a consumer is ephemeral and expires soon when it is not used.
 func Passing(cfg *api.ConsumerConfig) bool {
 	return cfg.Durable == "" && cfg.InactiveThreshold > 0 && cfg.InactiveThreshold <= PassingThreshold
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ReadersFile keeps which consumers of other streams an account still has to delete. It is
-// in a folder beside those of streams, under the name of the account's.
+// ReadersFile stores the consumers on origin streams that an account still has to delete. It is in a
+// directory next to those of the streams, and has the name of the account's directory.
 type ReadersFile struct {
 	FS     vfs.FS
 	Dir    string
-	Folder func() string // returns that of the account's streams
+	Folder func() string // returns the directory of the account's streams
 }
 
-// Load returns what was saved, nil for nothing.
+// Load returns the saved data, or nil if there is none.
 func (f ReadersFile) Load() ([]byte, error) {
 	m, err := metafile.Read(f.FS, f.Dir, path.Base(f.Folder()))
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -25,7 +25,7 @@ func (f ReadersFile) Load() ([]byte, error) {
 	return m.Data, err
 }
 
-// Save replaces it, or removes it if text is empty.
+// Save replaces the file, or removes it if text is empty.
 func (f ReadersFile) Save(text []byte) error {
 	if len(text) == 0 {
 		return metafile.Remove(f.FS, f.Dir, path.Base(f.Folder()))

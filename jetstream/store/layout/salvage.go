@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// SalvageSubjects finds the subjects of a stream in its configuration, even if
-// that does not verify: they are only used to refuse.
+// SalvageSubjects finds the subjects of a stream in its configuration, even if that does not verify: they
+// are only used to refuse requests.
 func SalvageSubjects(fs vfs.FS, dir string) []string {
 	for _, text := range metafile.Salvage(fs, dir, StreamFile) {
 		_, list, ok := bytes.Cut(text, []byte(`"subjects":`))
@@ -27,11 +27,12 @@ func SalvageSubjects(fs vfs.FS, dir string) []string {
 	return nil
 }
 
-// Quarantine gives a folder, if it is there, a name that no stream's has, and returns that.
-func Quarantine(fs vfs.FS, dir string) (aside string, err error) {
-	aside = dir + quarantineMark + strconv.FormatInt(time.Now().UnixNano(), 36)
-	if err := fs.Rename(dir, aside); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+// Quarantine renames a directory, if it exists, to a name that no stream can have, and returns the new
+// path.
+func Quarantine(fs vfs.FS, dir string) (newDir string, err error) {
+	newDir = dir + quarantineMark + strconv.FormatInt(time.Now().UnixNano(), 36)
+	if err := fs.Rename(dir, newDir); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return "", err
 	}
-	return aside, nil
+	return newDir, nil
 }

@@ -12,7 +12,7 @@ import (
 // stoppedFile is in a store_dir from an orderly stop until the next start.
 const stoppedFile = "stopped"
 
-// Disk is a file system that knows whether all names that it was to sync are synced.
+// Disk is a file system that remembers whether a directory sync has failed.
 type Disk struct {
 	vfs.FS
 	failed atomic.Bool
@@ -21,7 +21,7 @@ type Disk struct {
 // SyncDir implements vfs.FS.
 func (d *Disk) SyncDir(name string) error { return d.noteFailure(d.FS.SyncDir(name)) }
 
-// MkdirAll implements vfs.FS. It syncs folders, too.
+// MkdirAll implements vfs.FS. It syncs directories, too.
 func (d *Disk) MkdirAll(name string) error { return d.noteFailure(d.FS.MkdirAll(name)) }
 
 func (d *Disk) noteFailure(err error) error {
@@ -31,19 +31,19 @@ func (d *Disk) noteFailure(err error) error {
 	return err
 }
 
-// NoteStopped records that all names in a store_dir are synced, if they are. That spares the next start the
-// work of SyncAfterKill; without streams there is none to spare.
+// NoteStopped records that all directories of a store_dir are synced, if they are, so that the next start
+// can skip SyncAfterKill. Without streams there is nothing to skip, and it writes nothing.
 func (d *Disk) NoteStopped(storeDir string) {
 	if !d.failed.Load() && len(Accounts(d, path.Join(storeDir, "jetstream"))) > 0 {
 		_ = metafile.Write(d, storeDir, stoppedFile, nil) // without it the next start only takes longer
 	}
 }
 
-// NoteRunning takes back NoteStopped, before anything in a store_dir gets another name.
+// NoteRunning undoes NoteStopped. It must be called before any directory of the store_dir changes.
 func NoteRunning(fs vfs.FS, storeDir string) error { return metafile.Remove(fs, storeDir, stoppedFile) }
 
-// SyncAfterKill syncs the folders of a store_dir, unless its last server was stopped in order. One that
-// was killed may have left names unsynced, which the next is about to show and to rely on. [J-63]
+// SyncAfterKill syncs the directories of a store_dir, unless its last server stopped cleanly. A killed
+// server may have left directory entries unsynced, which the next one is about to serve and rely on. [J-63]
 func SyncAfterKill(fs vfs.FS, storeDir string) error {
 	_, unread := metafile.Read(fs, storeDir, stoppedFile)
 	failed := NoteRunning(fs, storeDir) // which syncs storeDir

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stored is a stream on disk, as far as its configuration tells.
+// Stored is a stream on disk, as its configuration describes it.
 type Stored struct {
 	Name, Dir string
 	ID        string // see Identity
@@ -71,8 +71,8 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []Quarantined) {
 	return list
 }
 
-// Discard removes the files of a stream whose store is closed. A crash leaves either the whole stream
-// or HoldsRemains. Files of others stay, and are an ErrForeign.
+// Discard removes the files of a stream whose store is closed. A crash leaves either the whole stream or
+// HoldsRemains. If other files are there, they stay and it returns ErrOtherFiles.
 func Discard(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) { // it has no configuration yet

@@ -2,7 +2,7 @@ package memory
 
 import "github.com/midge-nats/midge/jetstream/store"
 
-// consumer is the state of one consumer. It is the stream goroutine's alone.
+// consumer is the state of one consumer. Only the stream goroutine uses it.
 type consumer struct {
 	name  string
 	state store.ConsumerState

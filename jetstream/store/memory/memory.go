@@ -2,10 +2,9 @@
 // same behaviour as store/file, tested by the same suite, without its promises
 // about a disk. [J-76]
 //
-// Messages lie in blocks of a fixed number of sequences, each message one slice
-// of bytes; a subject has the sorted list of its sequences. Blocks and lists give
-// up their memory as their front is removed. One mutex guards everything: no
-// call waits for anything.
+// Messages are kept in blocks of a fixed number of sequences, each message one slice of bytes; a subject
+// has the sorted list of its sequences. Blocks and lists release their memory as their front is removed.
+// One mutex guards everything: no call waits for anything.
 package memory
 
 import (
@@ -73,7 +72,7 @@ func Open(limits store.Limits, firstSeq uint64) *Store {
 	}
 }
 
-// at returns the place of a sequence, nil if it holds nothing.
+// at returns the message at a sequence, or nil if there is none.
 func (s *Store) at(seq uint64) *message {
 	b := s.blocks[seq/blockMessages]
 	if b == nil {
@@ -135,8 +134,8 @@ func (s *Store) CheckRoom(r *store.Record) error {
 	return err
 }
 
-// admit checks one message against the limits and returns its accounted size. Before it
-// come others of its batch on the same subject, which are not stored yet.
+// admit checks one message against the limits and returns its accounted size. before is the number of
+// earlier messages of its batch on the same subject, which are not stored yet.
 func (s *Store) admit(r *store.Record, have store.Totals, before uint64) (uint64, error) {
 	if len(r.Subject)+len(r.Header)+len(r.Payload) > store.MaxRecordBytes || len(r.Subject) > 1<<16-1 {
 		return 0, store.ErrTooLarge
@@ -253,8 +252,8 @@ func (s *Store) firstLive(seq uint64) uint64 {
 	return s.next
 }
 
-// nextBlock returns the first sequence of the next block that exists. After a long
-// gap asking for each would take longer than looking at those that are there.
+// nextBlock returns the first sequence of the next block that exists. After a long gap, scanning the
+// existing blocks is faster than looking up each number.
 func (s *Store) nextBlock(seq uint64) uint64 {
 	next := (seq/blockMessages + 1) * blockMessages
 	if s.blocks[next/blockMessages] != nil {
@@ -323,8 +322,7 @@ func (s *Store) Skip(next uint64) error {
 	return nil
 }
 
-// Remove implements store.Stream. Memory that is not referenced any more is all
-// the erasing that there is.
+// Remove implements store.Stream. A secure removal does no more than drop the reference to the message.
 func (s *Store) Remove(seq uint64, _ bool) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -45,8 +45,8 @@ func (s *Store) Load(seq uint64, into *store.Record) error {
 	return nil
 }
 
-// Next implements store.Stream. With few subjects it asks their lists; with many
-// it walks on from where it is, since a match is near.
+// Next implements store.Stream. With few subjects it searches their lists; with many it scans forward,
+// since a match is near.
 func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

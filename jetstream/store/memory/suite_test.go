@@ -42,7 +42,7 @@ func TestLimitsFreeMemory(t *testing.T) {
 	}
 	for id := range s.posts {
 		if n := cap(s.posts[id].seqs); n > 2000 {
-			t.Errorf("postings of 500 messages have room for %d", n)
+			t.Errorf("postings of 500 messages have capacity for %d", n)
 		}
 	}
 	if st := s.State(); st.Messages != 5000 || st.FirstSeq != 95001 {

@@ -1,4 +1,5 @@
-// Package metafile keeps small checked files beside a stream or consumer, such as its configuration.
+// Package metafile keeps small checksummed files beside a stream or consumer, such as its configuration. It
+// also replaces files atomically, and tells midge's files from those of other programs.
 //
 // There are two of each, NAME.meta and NAME.meta.old, the newest generation and the
 // one before. Writing replaces the older one, so that whatever happens one good
@@ -35,9 +36,8 @@ func Write(fs vfs.FS, dir, name string, data []byte) error {
 	return write(fs, dir, name, data, true)
 }
 
-// WriteHint is Write for what saves time and can be found out without it:
-// it waits for no disk, and a power cut may damage it or bring the one before
-// back.
+// WriteHint is Write for data that only saves time and can be recomputed. It does not sync, so a power loss
+// may damage the file or bring back the previous generation.
 func WriteHint(fs vfs.FS, dir, name string, data []byte) error {
 	return write(fs, dir, name, data, false)
 }
@@ -55,26 +55,25 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		return fmt.Errorf("metadata %s: %w: %w", name, store.ErrFull, err)
 	}
 	generation := max(cur.Generation, old.Generation) + 1
-	// The place to write is the one that is damaged, missing or older, but not one
-	// where somebody else has put a file.
+	// Write over the generation that is damaged, missing or older, but never over another program's file.
 	var unknown error
-	foreign := func(err error, suffix string) bool {
+	notOurs := func(err error, suffix string) bool {
 		if err == nil || errors.Is(err, vfs.ErrNotExist) {
 			return false
 		}
-		made, err := IsOwn(fs, dir, name+suffix)
+		made, err := isOwn(fs, dir, name+suffix)
 		unknown = errors.Join(unknown, err)
 		return !made
 	}
-	curForeign, oldForeign := foreign(curErr, format.MetaSuffix), foreign(oldErr, format.MetaOldSuffix)
+	curNotOurs, oldNotOurs := notOurs(curErr, format.MetaSuffix), notOurs(oldErr, format.MetaOldSuffix)
 	if unknown != nil { // it may be the newer one, and be readable again
 		return fmt.Errorf("metadata %s: %w", name, unknown)
 	}
 	suffix := format.MetaSuffix
-	if curForeign || curErr == nil && (oldErr != nil || old.Generation < cur.Generation) && !oldForeign {
+	if curNotOurs || curErr == nil && (oldErr != nil || old.Generation < cur.Generation) && !oldNotOurs {
 		suffix = format.MetaOldSuffix
 	}
-	if curForeign && oldForeign {
+	if curNotOurs && oldNotOurs {
 		return fmt.Errorf("metadata: %s is not midge's and in the way", path.Join(dir, name+suffix))
 	}
 	if err := ReplaceFile(fs, path.Join(dir, name+suffix), format.EncodeMeta(generation, data), sync); err != nil {
@@ -86,9 +85,9 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 	return nil
 }
 
-// Read reads the newest metadata that verifies. ErrNotExist means that there
-// never was any, ErrMeta that there is and it cannot be read: the asset must
-// stay offline and keep its data. Any other error is a shortage that passes, see vfs.Short.
+// Read reads the newest metadata that verifies. ErrNotExist means that there never was any, ErrMeta that
+// there is and it cannot be read: the asset must stay offline and keep its data. Any other error is a
+// temporary resource shortage, see vfs.Short.
 func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	cur, curErr := read(fs, path.Join(dir, name+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, name+format.MetaOldSuffix))
@@ -152,7 +151,7 @@ func read(fs vfs.FS, name string) (Meta, error) {
 	return Meta{Data: data, Generation: generation}, nil
 }
 
-// List names what has metadata in a directory, readable or not, sorted.
+// List returns the sorted names that have metadata in a directory, readable or not.
 func List(fs vfs.FS, dir string) ([]string, error) {
 	files, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -174,8 +173,8 @@ func List(fs vfs.FS, dir string) ([]string, error) {
 	return names, nil
 }
 
-// Rename renames metadata, durably and in one step: it needs no room on the disk.
-// The generation before is left under the old name.
+// Rename renames metadata, durably and in one step: it needs no disk space. The generation before is left
+// under the old name.
 func Rename(fs vfs.FS, dir, from, to string) error {
 	newest, newestErr := read(fs, path.Join(dir, from+format.MetaSuffix))
 	old, oldErr := read(fs, path.Join(dir, from+format.MetaOldSuffix))

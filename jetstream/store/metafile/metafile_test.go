@@ -81,7 +81,7 @@ func TestMetaCrash(t *testing.T) {
 	}
 }
 
-// Whatever it is called, metadata goes when it is removed: lost- is also how damaged segments are kept.
+// Remove deletes metadata of any name, even one with the lost- prefix of quarantined segments.
 func TestRemoveMeta(t *testing.T) {
 	disk := vfs.NewMem()
 	for _, name := range []string{"orders", "lost-orders", "lost-1-orders"} {

@@ -1,5 +1,3 @@
-// Package ownfile writes files of midge's whole, and removes no others: people keep all kinds of
-// things in the folder of a server.
 package metafile
 
 import (
@@ -15,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// HoldsOwn reports whether a folder has files that only a file.Store makes: segments,
+// HoldsOwn reports whether a directory has files that only a file.Store makes: segments,
 // whole or damaged. It changes nothing.
 func HoldsOwn(fs vfs.FS, dir string) bool {
 	names, err := fs.List(dir)
@@ -30,10 +28,9 @@ func HoldsOwn(fs vfs.FS, dir string) bool {
 	return false
 }
 
-// ClearOwn removes the files that a file.Store and metafile.Write have made in a folder, but
-// for the metadata called keep, and then the folder if it is empty. What else is
-// in it stays. The removals are durable when it returns, if anything is left; a
-// folder that does not exist is no error.
+// ClearOwn removes the files that a file.Store and Write have made in a directory, except for the metadata
+// named in keep, and then the directory if it is empty. What else is in it stays. The removals are durable
+// when it returns, if anything is left; a directory that does not exist is no error.
 func ClearOwn(fs vfs.FS, dir string, keep ...string) error {
 	names, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -68,54 +65,53 @@ func ClearOwn(fs vfs.FS, dir string, keep ...string) error {
 	return nil
 }
 
-// IsOwn reports whether a file was written by a file.Store or metafile.Write. The names of
-// segments and their indexes are nobody else's; for the others it is what they
-// begin with that counts. An error says that the disk has failed to tell.
-func IsOwn(fs vfs.FS, dir, name string) (bool, error) {
+// isOwn reports whether a file was written by a file.Store or by Write. Segments and indexes are recognized
+// by their names, other files by their first bytes. An error means that the file could not be read.
+func isOwn(fs vfs.FS, dir, name string) (bool, error) {
 	made, err := recognize(fs, dir, name)
 	if err == nil || errors.Is(err, vfs.ErrNotExist) || errors.Is(err, os.ErrPermission) {
 		return made, nil
 	}
-	if _, listErr := fs.List(path.Join(dir, name)); listErr == nil { // a folder
+	if _, listErr := fs.List(path.Join(dir, name)); listErr == nil { // a directory
 		return false, nil
 	}
 	return false, err
 }
 
-// recognize is Made with every error of reading the file.
+// recognize is isOwn, but returns every error of reading the file.
 func recognize(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
 	kept := strings.TrimPrefix(base, format.LostPrefix)
 	if n, rest, more := strings.Cut(kept, "-"); kept != base && more && strings.Trim(n, "0123456789") == "" {
 		kept = rest
 	}
-	if storeFile(kept) {
+	if isStoreFile(kept) {
 		return true, nil
 	}
 	switch {
 	case name == lockName:
-		return empty(fs, path.Join(dir, name))
+		return isEmpty(fs, path.Join(dir, name))
 	case base == format.CheckpointName:
-		return begins(fs, path.Join(dir, name), format.CheckpointMagic)
+		return beginsWith(fs, path.Join(dir, name), format.CheckpointMagic)
 	case strings.HasSuffix(base, format.MetaSuffix), strings.HasSuffix(base, format.MetaOldSuffix):
-		return begins(fs, path.Join(dir, name), format.MetaMagic)
+		return beginsWith(fs, path.Join(dir, name), format.MetaMagic)
 	}
 	return false, nil
 }
 
-// Unfinished reports whether a file is metadata that metafile.Write had not completed when
-// the machine stopped: it never counted.
+// Unfinished reports whether a file is metadata that Write had not completed when the system stopped, and
+// that was therefore never in effect.
 func Unfinished(fs vfs.FS, dir, name string) bool {
 	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
 	if !unfinished || !strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix) {
 		return false
 	}
-	made, _ := IsOwn(fs, dir, name) // in doubt it is left alone
+	made, _ := isOwn(fs, dir, name) // if that is unknown it is left alone
 	return made
 }
 
-// storeFile reports whether a name is that of a segment or an index.
-func storeFile(name string) bool {
+// isStoreFile reports whether a name is that of a segment or an index.
+func isStoreFile(name string) bool {
 	_, segment := format.ParseName(name, format.SegmentSuffix)
 	_, index := format.ParseName(name, format.IndexSuffix)
 	return segment || index
@@ -124,8 +120,8 @@ func storeFile(name string) bool {
 // lockName is the file by which vfs.OS locks a directory.
 const lockName = "LOCK"
 
-// empty reports whether there is nothing in a file.
-func empty(fs vfs.FS, name string) (bool, error) {
+// isEmpty reports whether there is nothing in a file.
+func isEmpty(fs vfs.FS, name string) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return false, err
@@ -135,16 +131,16 @@ func empty(fs vfs.FS, name string) (bool, error) {
 	return err == nil && size == 0, err
 }
 
-// RemoveOwn removes a file that midge has made. What somebody else has put there
-// stays.
+// RemoveOwn removes a file if midge has made it. Any other file stays, since people keep all kinds of
+// things in a server's directory.
 func RemoveOwn(fs vfs.FS, name string) error {
 	_, err := removeOwn(fs, name)
 	return err
 }
 
-// removeOwn is Remove, and reports whether the file was midge's.
+// removeOwn is RemoveOwn, and reports whether the file was midge's.
 func removeOwn(fs vfs.FS, name string) (bool, error) {
-	made, err := IsOwn(fs, path.Dir(name), path.Base(name))
+	made, err := isOwn(fs, path.Dir(name), path.Base(name))
 	if made {
 		err = fs.Remove(name)
 	}
@@ -154,9 +150,9 @@ func removeOwn(fs vfs.FS, name string) (bool, error) {
 	return made, nil
 }
 
-// begins reports whether a file begins with a mark. A power cut may have left
+// beginsWith reports whether a file begins with a mark. A power loss may have left
 // zeros in its place, or nothing, and damage may have changed a byte.
-func begins(fs vfs.FS, name string, mark [8]byte) (bool, error) {
+func beginsWith(fs vfs.FS, name string, mark [8]byte) (bool, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return false, err

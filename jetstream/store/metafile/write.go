@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ReplaceFile writes a file anew. With sync the new one is durable afterwards, and
-// the old one stays complete until then.
+// ReplaceFile replaces a file atomically. With sync the new one is durable afterwards, and the old one
+// stays complete until then.
 func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	tmp := name + format.TempSuffix
 	if err := RemoveOwn(fs, tmp); err != nil {
@@ -29,9 +29,8 @@ func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	return nil
 }
 
-// CreateFile writes a file that must not exist yet. With sync it is durable, except
-// for its name. What could not be written is removed: on a full disk it would only
-// be in the way.
+// CreateFile writes a file that must not exist yet. With sync it is durable, except for its name. A partly
+// written file is removed: on a full disk it would only take up space.
 func CreateFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	f, err := fs.Create(name)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package storetest is the test suite of both stores: scenarios, and a random
-// comparison with a model so simple that it is right by looking at it.
+// Package storetest is the test suite of both stores: scenarios, and a random comparison with a model so
+// simple that it is obviously correct.
 package storetest
 
 import (
@@ -56,7 +56,7 @@ func (m *Model) size(x *Message) uint64 {
 	return m.Size(len(x.Subject), len(x.Header), len(x.Payload))
 }
 
-// Totals adds up.
+// Totals returns the number and the accounted size of the messages.
 func (m *Model) Totals() (t store.Totals) {
 	for i := range m.Msgs {
 		t.Messages++

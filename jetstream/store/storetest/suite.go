@@ -147,8 +147,8 @@ func testAtomic(t *testing.T, o Options) {
 	}
 }
 
-// testDiscardNew: lower limits remove nothing and let nothing new in, but what
-// takes the place of others. [J-12] [J-25] [J-28]
+// testDiscardNew: lower limits remove nothing, and admit only messages that replace others. [J-12] [J-25]
+// [J-28]
 func testDiscardNew(t *testing.T, o Options) {
 	s := o.Open(t, "full", store.Limits{DiscardNew: true}, 1)
 	defer closeStore(t, s)
@@ -175,7 +175,7 @@ func testDiscardNew(t *testing.T, o Options) {
 		{"a rollup of one message", rollup("a", store.RollupSubject), 4},
 		{"a rollup of two messages", rollup("b", store.RollupSubject), 3},
 		{"a rollup of everything", rollup("d", store.RollupAll), 1},
-		{"one more when there is room", msg("b", "5", 5), 2},
+		{"one more when there is space", msg("b", "5", 5), 2},
 	} {
 		recs := []store.Record{step.msg}
 		if _, err := s.Append(recs, false); err != nil {
@@ -191,7 +191,7 @@ func testDiscardNew(t *testing.T, o Options) {
 	}
 }
 
-// testExpired: TTLs and max_age name what is due and when to ask again. [J-26] [J-97]
+// testExpired: TTLs and max_age name what is due and when to call again. [J-26] [J-97]
 func testExpired(t *testing.T, o Options) {
 	s := o.Open(t, "expired", store.Limits{MaxAge: 100}, 1)
 	defer closeStore(t, s)
@@ -243,7 +243,7 @@ func testByTime(t *testing.T, o Options) {
 	}
 }
 
-// testErrors: a read says which kind of nothing it found. [J-66]
+// testErrors: a read reports why there is no message. [J-66]
 func testErrors(t *testing.T, o Options) {
 	s := o.Open(t, "errors", store.Limits{}, 1)
 	mustAppend(t, s, msg("a", "1", 1), msg("b", "2", 2), msg("c", "3", 3))

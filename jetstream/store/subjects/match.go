@@ -20,9 +20,8 @@ type Match struct {
 	seen  int // IDs below have been tested
 	count int // of them match
 
-	// Which ones match, in the smallest form: as long as listed is false all of
-	// them; then ids, ascending; or bits, if there are many. A thousand consumers
-	// of a million subjects are to cost kilobytes each.
+	// The matching IDs, in the smallest form: all of them while listed is false; otherwise ids, ascending,
+	// or bits if there are many. A thousand consumers of a million subjects should cost kilobytes each.
 	listed bool
 	ids    []ID
 	bits   []uint64
@@ -49,7 +48,7 @@ func NewMatch(patterns []string) *Match {
 	return m
 }
 
-// All reports that every subject matches: nothing needs to be resolved.
+// All reports whether every subject matches: nothing needs to be resolved.
 func (m *Match) All() bool { return m.all }
 
 // Has reports whether the filters match a subject by its name.
@@ -65,7 +64,7 @@ func (m *Match) Has(name []byte) bool {
 	return false
 }
 
-// Every reports that all subjects that Update has seen match.
+// Every reports whether all subjects that Update has seen match.
 func (m *Match) Every() bool { return m.all || !m.listed && m.seen > 0 }
 
 // Update catches up with the table and returns the number of matching IDs.
@@ -109,7 +108,7 @@ func (m *Match) updateLiterals(t *Table) {
 	m.seen = t.Len()
 }
 
-// list writes down that all IDs below end match.
+// list switches to an explicit list, which starts with all IDs below end.
 func (m *Match) list(end ID) {
 	m.listed, m.count = true, 0
 	for id := range end {
@@ -117,7 +116,7 @@ func (m *Match) list(end ID) {
 	}
 }
 
-// add notes an ID above all others.
+// add records a matching ID, which is above all others.
 func (m *Match) add(id ID) {
 	m.count++
 	switch {

@@ -1,11 +1,9 @@
-// Package subjects is the index of a stream by subject: a table of the subjects
-// with their message counts and sequences, and compiled filters over it. Streams
-// in memory and on disk have the same.
+// Package subjects is the index of a stream by subject: a table of the subjects with their message counts
+// and sequences, and compiled filters over it. The memory store and the file store both use it.
 //
-// Memory is proportional to the number of subjects, not of messages [J-75]: the
-// names lie in one byte arena, the entries in one slice without pointers, so
-// that a million subjects cost the garbage collector nothing. Nothing here
-// locks; a store guards its table with its own mutex.
+// Memory is proportional to the number of subjects, not of messages [J-75]: the names are in one byte
+// arena, the entries in one slice without pointers, so that a million subjects cost the garbage collector
+// nothing. Nothing here locks; a store guards its table with its own mutex.
 package subjects
 
 import (
@@ -25,9 +23,8 @@ const None ID = 1<<32 - 1
 type Entry struct {
 	Hash     uint64
 	Messages uint64
-	// First is the lowest sequence of the subject, or a lower bound of it if
-	// FirstStale is set: finding the next one costs a look into the index,
-	// which is put off until somebody asks.
+	// First is the lowest sequence of the subject, or a lower bound of it if FirstStale is set: finding the
+	// next one costs an index lookup, which is deferred until it is needed.
 	First uint64
 	Last  uint64
 
@@ -38,8 +35,8 @@ type Entry struct {
 
 // Table holds the subjects of one stream. The zero Table is empty.
 type Table struct {
-	// Seed makes the hashes of this stream its own, so that nobody can choose
-	// subjects that collide. It is set before the first Intern.
+	// Seed makes the hashes specific to this stream, so that nobody can choose subjects that collide. It is
+	// set before the first Intern.
 	Seed uint64
 
 	names   []byte
@@ -158,8 +155,8 @@ func (t *Table) Drop(id ID, n uint64) bool {
 	return true
 }
 
-// Wasteful reports that most entries are of subjects without messages and
-// Compact is worth its cost, which is that of the whole table.
+// Wasteful reports whether most entries are of subjects without messages and Compact is worth its cost,
+// which is that of the whole table.
 func (t *Table) Wasteful() bool {
 	return len(t.entries) > 1024 && len(t.entries) > 2*t.live
 }
@@ -185,7 +182,7 @@ func (t *Table) Compact() []ID {
 	return ids
 }
 
-// Restore sets the whole entry of a subject: how a checkpoint is read back.
+// Restore sets the whole entry of a subject, as read from a checkpoint.
 func (t *Table) Restore(name []byte, messages, first, last uint64, stale bool) {
 	id := t.Intern(name)
 	e := &t.entries[id]
@@ -198,7 +195,7 @@ func (t *Table) Restore(name []byte, messages, first, last uint64, stale bool) {
 // Reset forgets everything.
 func (t *Table) Reset() { *t = Table{Seed: t.Seed, epoch: t.epoch + 1} }
 
-// Hash returns the hash that index files hold: it never changes.
+// Hash returns the hash that index files hold. It is part of their format and must never change.
 func Hash(seed uint64, name []byte) uint64 {
 	const (
 		k0 = 0xa0761d6478bd642f

@@ -8,17 +8,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Changes of one batch, as the copies of a stream send them. All numbers are uvarints.
+// Changes of one batch, as the leader sends them to the other replicas. All numbers are uvarints.
 //
 //	version 1 | stream | next sequence | floor | last time | frames: (length of the body, kind 1, flags 1, body)...
 //
-// The frames are those of the log, but neither encrypted nor bound to a place.
+// The frames are those of the log, but neither encrypted nor bound to an offset.
 const changesVersion = 1
 
-// ErrChanges is why changes are refused.
+// ErrChanges is the error for changes that cannot be applied.
 var ErrChanges = errors.New("changes are malformed, or of another stream")
 
-// AppendChangesHead appends what changes begin with: how the stream is after them.
+// AppendChangesHead appends the header of the changes, which has the stream's state after them.
 func AppendChangesHead(b []byte, stream uint64, after *Commit) []byte {
 	u := binary.AppendUvarint
 	return u(u(u(u(append(b, changesVersion), stream), after.Next), after.Floor), uint64(after.Time))
@@ -37,7 +37,7 @@ func AppendChange(b []byte, k Kind, flags byte, body []byte) []byte {
 	return append(append(binary.AppendUvarint(b, uint64(len(body))), byte(k), flags), body...)
 }
 
-// AppendLogged appends a frame of the log, as it is without encryption.
+// AppendLogged appends a frame of the log, decrypted.
 func (c *Codec) AppendLogged(b []byte, f Frame, off int64) ([]byte, bool) {
 	if f.Kind() == KindVoid {
 		return AppendChange(b, KindVoid, f[5], f.Body()[:messageFixed]), true // the rest is zeros
@@ -80,8 +80,8 @@ func HasMessages(changes []byte) bool {
 	return false
 }
 
-// EachMessage calls seen with each message in changes, also with those that go again. seen
-// borrows them.
+// EachMessage calls seen with each message in changes, including those that the same changes remove. seen
+// borrows the message.
 func EachMessage(changes []byte, seen func(m *store.Record)) error {
 	v := store.Varints{Rest: changes}
 	ReadChangesHead(&v)

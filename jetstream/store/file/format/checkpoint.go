@@ -22,7 +22,7 @@ const (
 // CheckpointMagic is what the file begins with.
 var CheckpointMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'C', 'K', 'P'}
 
-// ErrCheckpoint is a checkpoint that does not verify, or contradicts itself.
+// ErrCheckpoint is the error for a checkpoint that does not verify or contradicts itself.
 var ErrCheckpoint = errors.New("checkpoint is damaged")
 
 // SealCheckpoint completes a checkpoint in place, since with a million subjects it has 40 MB.
@@ -43,7 +43,7 @@ func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, erro
 	h = binary.LittleEndian.AppendUint64(h, stream)
 	h = append(h, hint[:]...)
 	h = binary.LittleEndian.AppendUint64(h, uint64(len(body)))
-	_ = binary.LittleEndian.AppendUint32(h, crc32.Checksum(h, castagnoli)) // the last of the head
+	_ = binary.LittleEndian.AppendUint32(h, crc32.Checksum(h, castagnoli)) // the last field of the header
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(body, castagnoli)), nil
 }
 

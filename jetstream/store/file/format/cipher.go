@@ -32,8 +32,8 @@ const (
 	checkBytes = 16 + tagBytes
 )
 
-// keyHint is what a file says about its key: salt 16 | check 32, which is zeros sealed with
-// the key, by which a wrong one is told. All zeros without a cipher.
+// keyHint is what a file stores about its key: salt 16 | check 32. The check is zeros sealed with the key,
+// and detects a wrong key. It is all zeros without a cipher.
 type keyHint [saltBytes + checkBytes]byte
 
 // newFileKey derives the key of a new file, nil without a cipher. Every file has its own, so
@@ -108,11 +108,11 @@ func nonceAt(n *[nonceBytes]byte, off uint64) []byte {
 	return n[:]
 }
 
-// noOffset is where nothing in a file is.
+// noOffset is an offset that no data in a file has.
 const noOffset = 1 << 63
 
-// Seal encrypts what is kept beside a stream's messages and tells of them. It
-// stays as it is without a cipher.
+// Seal encrypts data that is stored outside a stream's store and reveals something about its messages.
+// Without a cipher it returns data unchanged.
 func Seal(c Cipher, key, data []byte) ([]byte, error) {
 	if c == NoCipher {
 		return data, nil

@@ -10,11 +10,11 @@ import (
 
 // Hot path.
 
-// ErrFrame is a frame that does not verify.
+// ErrFrame is the error for a frame that does not verify.
 var ErrFrame = errors.New("frame does not verify")
 
-// Codec writes and reads the frames of one segment. Offsets are those in the segment's file.
-// The zero Codec is that of frames in the clear which are in no segment.
+// Codec writes and reads the frames of one segment. Offsets are those in the segment's file. The zero Codec
+// is for unencrypted frames outside a segment.
 type Codec struct {
 	seed uint32      // of the checksums
 	aead cipher.AEAD // nil: in the clear
@@ -66,14 +66,13 @@ func (c *Codec) Check(b []byte, off int64) Frame {
 	return f
 }
 
-// Open returns the body of a frame that is not a message in the clear. The frame is
-// overwritten.
+// Open returns the plaintext body of a frame other than a message. It decrypts in place.
 func (c *Codec) Open(f Frame, off int64) ([]byte, bool) {
 	b, err := c.open(f, FrameHead, off)
 	return b, err == nil
 }
 
-// open returns what is in a frame from an offset in it on, up to which it is readable.
+// open returns the plaintext of a frame from area on; the bytes before area are not encrypted.
 func (c *Codec) open(f Frame, area int, off int64) ([]byte, error) {
 	b := f[area : len(f)-frameSum]
 	if f[5]&flagEncrypted == 0 {

@@ -15,13 +15,12 @@ import (
 //	+--------+------+-------+--------- ... ---------+----------+
 //	  4        1      1       length-10               4
 //
-// length counts the whole frame. checksum is CRC-32C of everything before it,
-// started from a value that depends on the segment and the offset, so that a
-// frame is valid only where it was written: stale or misplaced sectors do not
-// pass. A length of zero is room that has not been written. [J-64]
+// length counts the whole frame. checksum is CRC-32C of everything before it, started from a value that
+// depends on the segment and the offset, so that a frame is valid only where it was written: stale or
+// misplaced sectors do not pass. A length of zero is space that has not been written. [J-64]
 type Frame []byte
 
-// Sizes of frames in bytes: of what is before the body, behind it, and both.
+// Sizes in bytes: of a frame's header, of its checksum, of both, and of the largest frame.
 const (
 	FrameHead     = 6
 	frameSum      = 4
@@ -61,10 +60,10 @@ const (
 // Kind returns what the frame is about.
 func (f Frame) Kind() Kind { return Kind(f[4]) }
 
-// Flags returns how it is to be read.
+// Flags returns the frame's flags.
 func (f Frame) Flags() byte { return f[5] }
 
-// Encrypted reports whether a part of the frame has to be opened.
+// Encrypted reports whether a part of the frame is encrypted.
 func (f Frame) Encrypted() bool { return f[5]&flagEncrypted != 0 }
 
 // Body returns what is between head and checksum.

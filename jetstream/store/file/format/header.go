@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 )
 
-// Segment header, little endian, at offset 0 and once more behind it, so that
-// damage to one copy costs nothing.
+// Segment header, little endian, at offset 0 and once more after it, so that damage to one copy costs
+// nothing.
 //
 //	  0  magic        8   "MIDGESEG"
 //	  8  version      2   1
@@ -26,7 +26,7 @@ import (
 //	 80  salt        16
 //	 96  check       32   sealed zeros, to tell a wrong key
 //	128  boot         8   boot of the system it was made in
-//	136  room         8   segment size in bytes it was made for
+//	136  segmentBytes 8   segment size in bytes it was made for
 //	144  reserved    12   zero
 //	156  checksum     4   CRC-32C of everything before it
 const (
@@ -58,7 +58,7 @@ type Header struct {
 	key          keyHint
 }
 
-// Why the header of a segment cannot be used.
+// Errors for a segment header that cannot be used.
 var (
 	ErrHeader  = errors.New("segment header is damaged")
 	ErrVersion = errors.New("format version is not supported")
@@ -83,7 +83,7 @@ func (h *Header) Encode() []byte {
 	return append(b, b...)
 }
 
-// DecodeHeader reads the first valid copy; healthy says whether both are.
+// DecodeHeader reads the first valid copy; healthy reports whether both are valid.
 func DecodeHeader(b []byte) (h Header, healthy bool, err error) {
 	valid := 0
 	for i := headerCopies - 1; i >= 0; i-- {
@@ -142,7 +142,7 @@ func (h *Header) OpenCodec(keys [][]byte) (c Codec, err error) {
 	return c, err
 }
 
-// seed starts the checksums of this segment's frames.
+// seed returns the initial value for the checksums of this segment's frames.
 func (h *Header) seed() uint32 {
 	var b [20]byte
 	binary.LittleEndian.PutUint64(b[:], h.Stream)

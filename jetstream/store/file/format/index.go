@@ -35,7 +35,7 @@ const (
 
 var indexMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'I', 'D', 'X'}
 
-// ErrIndex is an index that does not verify, or is that of something else.
+// ErrIndex is the error for an index that does not verify or belongs to another segment.
 var ErrIndex = errors.New("segment index is damaged")
 
 // Position packs where a message is: sequence relative to the segment's base in
@@ -107,7 +107,7 @@ func DecodeIndexHeader(b []byte) (h IndexHeader, err error) {
 	}, nil
 }
 
-// OpenKey returns what the pages behind the header open with, nil if they are in the clear.
+// OpenKey returns the cipher of the pages after the header, or nil if they are not encrypted.
 func (h *IndexHeader) OpenKey(keys [][]byte) (cipher.AEAD, error) {
 	return openFileKey(h.Cipher, keys, h.key, "index")
 }
@@ -144,7 +144,7 @@ func pageSum(b []byte, n int) uint32 {
 	return crc32.Update(uint32(n)*0x9E3779B1, castagnoli, b[:PageBytes-frameSum])
 }
 
-// OpenPage returns the contents of page n, which it overwrites. Without a it only verifies them.
+// OpenPage verifies page n and returns its contents. If a is not nil, it decrypts them in place.
 func OpenPage(b []byte, n int, a cipher.AEAD) ([]byte, error) {
 	if binary.LittleEndian.Uint32(b[PageBytes-frameSum:]) != pageSum(b, n) {
 		return nil, fmt.Errorf("%w: page %d", ErrIndex, n)
@@ -169,8 +169,7 @@ func sealPage(b []byte, n int, a cipher.AEAD) {
 	binary.LittleEndian.PutUint32(b[PageBytes-frameSum:], pageSum(b, n))
 }
 
-// EncodeIndex returns the index of a segment, of which the header says everything but the
-// numbers.
+// EncodeIndex returns the index file of a segment. It fills in the counts of h; the caller sets the rest.
 func EncodeIndex(h IndexHeader, key []byte, ents []Position, rows []IndexRow, posts []Position) ([]byte, error) {
 	h.Entries, h.Rows, h.Posts = len(ents), len(rows), len(posts)
 	a, hint, err := newFileKey(h.Cipher, key, "index")

@@ -117,8 +117,8 @@ func IsMessage(head []byte, seq uint64) bool {
 	return Kind(head[4]) == KindMessage && binary.LittleEndian.Uint64(head[FrameHead+2:]) == seq
 }
 
-// DecodeMessage fills a record from a verified frame, which lies in the record's
-// own buffer: what needs no unpacking is not copied again.
+// DecodeMessage fills a record from a verified frame, which must be in the record's own buffer:
+// uncompressed data is not copied again.
 func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	if f.Kind() != KindMessage {
 		return ErrFrame
@@ -142,8 +142,8 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	return nil
 }
 
-// Packed returns header and payload of a message that has been decoded before as they are in
-// its frame, if they are compressed there, else nil. The frame is overwritten.
+// Packed returns the compressed block with the header and payload of a message frame, or nil if they are
+// not compressed. The frame must have been decoded successfully before. It decrypts in place.
 func (c *Codec) Packed(f Frame, off int64) []byte {
 	if f[5]&flagS2 == 0 {
 		return nil
@@ -153,11 +153,10 @@ func (c *Codec) Packed(f Frame, off int64) []byte {
 	return area[h.subject:]
 }
 
-// compressMin is where S2 begins to pay, bytes.
+// compressMin is the size in bytes from which S2 pays off.
 const compressMin = 128
 
-// Pack compresses headers and payload as one block, nil if it saves too little. The block
-// lies in scratch.
+// Pack compresses headers and payload as one block, nil if it saves too little. The block aliases scratch.
 func Pack(r *store.Record, scratch *[]byte) []byte {
 	n := len(r.Header) + len(r.Payload)
 	if n < compressMin {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// What the names of files end with.
+// Suffixes of file names.
 const (
 	SegmentSuffix = ".seg"
 	IndexSuffix   = ".idx"
@@ -15,7 +15,7 @@ const (
 	TempSuffix    = ".tmp" // not completed yet
 )
 
-// Other names: that of the checkpoint, and what those of damaged segments begin with that are kept.
+// The name of the checkpoint, and the prefix of quarantined segments.
 const (
 	CheckpointName = "checkpoint"
 	LostPrefix     = "lost-"

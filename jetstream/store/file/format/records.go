@@ -7,11 +7,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Void is what is left of an erased message: enough to remove it once more, in a
-// recovery from a checkpoint that does not know it was removed. It stands in the
-// log, as the erase frame that removes the message, and then in the message's
-// place, where zeros follow up to the size that it had. A crash may tear that
-// one; the other is on disk by then.
+// Void is what is left of an erased message: enough to remove it again when recovering from a checkpoint
+// that predates the removal. It is written twice: first to the log, as the erase frame that removes the
+// message, and then over the message, padded with zeros to its size. A crash may tear the second write; the
+// first is on disk by then.
 //
 //	0     8         16
 //	+-----+---------+------+- - -
@@ -51,7 +50,7 @@ func (c *Codec) VoidFrame(n int, off int64, v *Void) []byte {
 	return binary.LittleEndian.AppendUint32(blank, sumAt(c.seed, off, blank))
 }
 
-// Commit is the last frame of a batch, and with it the batch counts.
+// Commit is the last frame of a batch. A batch takes effect only if it has one.
 //
 //	0       4         12     20      28
 //	+-------+---------+------+-------+------+

@@ -5,7 +5,7 @@ import "bytes"
 // Span is a region of a segment.
 type Span struct{ Off, Size int64 }
 
-// End returns the offset behind the region.
+// End returns the offset after the region.
 func (s Span) End() int64 { return s.Off + s.Size }
 
 // Found is a verified frame in a scanned region.
@@ -23,9 +23,9 @@ type Scanned struct {
 	Rest   Span
 }
 
-// Scan walks over the frames of a region, which starts at offset base. At
-// bytes that are no valid frame it goes on at the next offset where one begins:
-// a damaged record is never taken for the end of the log. [J-66]
+// Scan walks over the frames of a region, which starts at offset base. At bytes that are no valid frame it
+// resumes at the next offset where one begins: a damaged record is never taken for the end of the log.
+// [J-66]
 func (c *Codec) Scan(b []byte, base int64) (out Scanned) {
 	used := len(bytes.TrimRight(b, "\x00"))
 	for at := 0; at < used; {
@@ -45,9 +45,8 @@ func (c *Codec) Scan(b []byte, base int64) (out Scanned) {
 	return out
 }
 
-// resync finds the next offset at or after at where a valid frame begins, or -1.
-// Of random bytes one offset in 100,000 looks like the head of a frame, and only
-// those are summed.
+// resync finds the next offset at or after at where a valid frame begins, or -1. Of random bytes one offset
+// in 100,000 looks like the head of a frame, and only those are checksummed.
 func (c *Codec) resync(b []byte, at int, base int64) int {
 	for ; at+FrameOverhead <= len(b); at++ {
 		if b[at+4] == 0 || b[at+4] >= byte(kindEnd) || b[at+3] > maxFrame>>24 {

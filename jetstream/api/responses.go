@@ -2,13 +2,13 @@ package api
 
 import "time"
 
-// Response is what all answers begin with.
+// Response is the common part of all responses.
 type Response struct {
 	Type  string `json:"type"`
 	Error *Error `json:"error,omitempty"`
 }
 
-// Paged is what answers of several pages have. [jetstream-api.md 3]
+// Paged is the common part of paged responses. [jetstream-api.md 3]
 type Paged struct {
 	Total  int `json:"total"`
 	Offset int `json:"offset"`
@@ -22,8 +22,7 @@ const (
 	SubjectsPage = 100_000
 )
 
-// Cut sets the figures of one page of total items and returns where it begins and
-// ends.
+// Cut sets the fields for one page of total items and returns where it begins and ends.
 func (p *Paged) Cut(total, offset, limit int) (from, to int) {
 	from = min(max(offset, 0), total)
 	*p = Paged{Total: total, Offset: from, Limit: limit}
@@ -46,18 +45,18 @@ type StreamState struct {
 	Consumers   int               `json:"consumer_count"`
 }
 
-// Lost is what is damaged. [J-66]
+// Lost lists the damaged messages of a stream. [J-66]
 type Lost struct {
 	Msgs  []uint64 `json:"msgs"`
 	Bytes uint64   `json:"bytes"`
 }
 
-// ClusterInfo names the leader of a stream or consumer: this server.
+// ClusterInfo names the leader of a stream or consumer, and its other replicas.
 type ClusterInfo struct {
 	Name   string `json:"name,omitempty"`
 	Leader string `json:"leader,omitempty"`
 
-	// Of a stream with several copies. [JC-10]
+	// Set only for a replicated stream. [JC-10]
 	Group          string     `json:"raft_group,omitempty"`
 	Since          *time.Time `json:"leader_since,omitempty"`
 	SystemAccount  bool       `json:"system_account,omitempty"`
@@ -66,7 +65,7 @@ type ClusterInfo struct {
 	Desired        *Desired   `json:"desired,omitempty"`
 }
 
-// Desired is where copies shall be, while that differs from where they are. [JC-14]
+// Desired is where the replicas should be, while that differs from where they are. [JC-14]
 type Desired struct {
 	Name     string         `json:"name,omitempty"`
 	Replicas []Peer         `json:"replicas,omitempty"`
@@ -74,19 +73,19 @@ type Desired struct {
 	Status   DesiredStatus  `json:"status"`
 }
 
-// DesiredOrigin is what a stream had before its copies began to change.
+// DesiredOrigin is a stream's replica count and placement before the change began.
 type DesiredOrigin struct {
 	Replicas  int        `json:"replicas"`
 	Placement *Placement `json:"placement,omitempty"`
 }
 
-// Peer is a server as groups know it.
+// Peer is a server's name and its ID in Raft groups.
 type Peer struct {
 	Name string `json:"name"`
 	Peer string `json:"peer"`
 }
 
-// DesiredStatus is what a change of copies waits for.
+// DesiredStatus is what a change of replicas waits for.
 type DesiredStatus struct {
 	Type        string `json:"type"`
 	Description string `json:"description"`
@@ -94,7 +93,7 @@ type DesiredStatus struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// SourceInfo is how far a mirror or source is.
+// SourceInfo is the progress of a mirror or source.
 type SourceInfo struct {
 	Name              string             `json:"name"`
 	External          *ExternalStream    `json:"external,omitempty"`
@@ -128,28 +127,27 @@ type StreamAlternate struct {
 	Cluster string `json:"cluster"`
 }
 
-// SyncInfo is how durable an acknowledged message of a file stream is. The reference
-// does not have it. [J-62]
+// SyncInfo is how durable an acknowledged message of a file stream is. nats-server does not have it. [J-62]
 type SyncInfo struct {
 	Level string    `json:"level"` // always, interval or async
 	Last  time.Time `json:"last"`  // what was acknowledged by then is on stable storage
 }
 
-// StreamInfoRequest is the body of an info call.
+// StreamInfoRequest is the body of an info request.
 type StreamInfoRequest struct {
 	Offset         int    `json:"offset"`
 	DeletedDetails bool   `json:"deleted_details"`
 	SubjectsFilter string `json:"subjects_filter"`
 }
 
-// StreamInfoResponse answers it.
+// StreamInfoResponse is the response to a StreamInfoRequest.
 type StreamInfoResponse struct {
 	Response
 	Paged
 	StreamInfo
 }
 
-// StreamCreateResponse answers create, update and restore.
+// StreamCreateResponse is the response to create, update and restore.
 type StreamCreateResponse struct {
 	Response
 	StreamInfo
@@ -162,7 +160,7 @@ type ListRequest struct {
 	Subject string `json:"subject"`
 }
 
-// StreamNamesResponse has null for no streams.
+// StreamNamesResponse lists stream names. Without streams the list is null.
 type StreamNamesResponse struct {
 	Response
 	Paged
@@ -178,7 +176,7 @@ type StreamListResponse struct {
 	Offline map[string]string `json:"offline,omitempty"`
 }
 
-// SuccessResponse answers deletes.
+// SuccessResponse is the response to deletes.
 type SuccessResponse struct {
 	Response
 	Success bool `json:"success,omitempty"`
@@ -191,7 +189,7 @@ type PurgeRequest struct {
 	Keep   uint64 `json:"keep"`
 }
 
-// PurgeResponse answers it.
+// PurgeResponse is the response to a PurgeRequest.
 type PurgeResponse struct {
 	Response
 	Success bool   `json:"success,omitempty"`
@@ -222,7 +220,7 @@ type StoredMsg struct {
 	Time    time.Time `json:"time"`
 }
 
-// MsgGetResponse answers a message get.
+// MsgGetResponse is the response to a message get.
 type MsgGetResponse struct {
 	Response
 	Message *StoredMsg `json:"message,omitempty"`
@@ -241,14 +239,14 @@ type SequenceInfo struct {
 	Last     *time.Time `json:"last_active,omitempty"`
 }
 
-// PriorityGroupState is what a group's pinned client is.
+// PriorityGroupState identifies the pinned client of a priority group.
 type PriorityGroupState struct {
 	Group    string    `json:"group"`
 	PinnedID string    `json:"pinned_client_id,omitempty"`
 	PinnedTS time.Time `json:"pinned_ts"`
 }
 
-// OriginInfo identifies a stream, also after another one has had its name.
+// OriginInfo identifies an origin stream, even if another stream has had its name.
 type OriginInfo struct {
 	Created time.Time `json:"created"`
 	LastSeq uint64    `json:"last_seq"`
@@ -272,17 +270,17 @@ type ConsumerInfo struct {
 	PauseRemaining time.Duration        `json:"pause_remaining,omitempty"`
 	Time           time.Time            `json:"ts"`
 	PriorityGroups []PriorityGroupState `json:"priority_groups,omitempty"`
-	// Origin is what a stream that copies has to know of the one it reads.
+	// Origin is what a mirror or source needs to know of the stream that it reads.
 	Origin *OriginInfo `json:"origin,omitempty"`
 }
 
-// ConsumerResponse answers create and info.
+// ConsumerResponse is the response to create and info.
 type ConsumerResponse struct {
 	Response
 	*ConsumerInfo
 }
 
-// ConsumerResetResponse answers a reset.
+// ConsumerResetResponse is the response to a reset.
 type ConsumerResetResponse struct {
 	Response
 	*ConsumerInfo
@@ -310,7 +308,7 @@ type PauseRequest struct {
 	Until time.Time `json:"pause_until,omitempty"`
 }
 
-// PauseResponse answers it.
+// PauseResponse is the response to a PauseRequest.
 type PauseResponse struct {
 	Response
 	Paused    bool          `json:"paused"`
@@ -323,7 +321,7 @@ type UnpinRequest struct {
 	Group string `json:"group"`
 }
 
-// ResetRequest is where a consumer begins again; 0 is behind its floor.
+// ResetRequest has the sequence at which a consumer restarts; 0 means after its ack floor.
 type ResetRequest struct {
 	Seq uint64 `json:"seq"`
 }
@@ -340,7 +338,7 @@ type AccountLimits struct {
 	MaxBytesRequired     bool  `json:"max_bytes_required"`
 }
 
-// Bytes returns how much may be stored in one way, -1 for any amount.
+// Bytes returns the limit for a storage type, -1 if there is none.
 func (l *AccountLimits) Bytes(s Storage) int64 {
 	if s == MemoryStorage {
 		return l.MaxMemory
@@ -362,7 +360,7 @@ type Usage struct {
 	Limits          AccountLimits `json:"limits"`
 }
 
-// Stats counts API calls.
+// Stats counts API requests.
 type Stats struct {
 	Level    int    `json:"level"`
 	Total    uint64 `json:"total"`
@@ -370,13 +368,13 @@ type Stats struct {
 	Inflight uint64 `json:"inflight,omitempty"`
 }
 
-// AccountInfoResponse answers $JS.API.INFO. [jetstream-api.md 4]
+// AccountInfoResponse is the response to $JS.API.INFO. [jetstream-api.md 4]
 type AccountInfoResponse struct {
 	Response
 	*AccountInfo
 }
 
-// AccountInfo is absent in an error.
+// AccountInfo is an account's usage and limits. An error response lacks it.
 type AccountInfo struct {
 	Usage
 	Domain string           `json:"domain,omitempty"`
@@ -384,7 +382,7 @@ type AccountInfo struct {
 	Tiers  map[string]Usage `json:"tiers,omitempty"`
 }
 
-// Head returns what all answers begin with.
+// Head returns the common part of a response.
 func (r *Response) Head() *Response { return r }
 
 // Selects reports whether the request says which message it wants.
@@ -392,24 +390,23 @@ func (q *MsgGetRequest) Selects() bool {
 	return q.Seq > 0 || q.LastFor != "" || q.NextFor != "" || q.StartTime != nil || len(q.MultiLast) > 0
 }
 
-// Conflicts reports whether the request says it in ways that exclude each other.
-// [jetstream-api.md 6.5, 7]
+// Conflicts reports whether the request has selectors that exclude each other. [jetstream-api.md 6.5, 7]
 func (q *MsgGetRequest) Conflicts() bool {
 	last, multi := q.LastFor != "", len(q.MultiLast) > 0
 	return q.Seq > 0 && (last || q.StartTime != nil) || q.StartTime != nil && last || last && (q.NextFor != "" || q.Batch > 0 || multi) ||
 		q.NextFor != "" && multi || q.UpToSeq > 0 && q.UpToTime != nil
 }
 
-// NoItems makes the list of an error an empty one. [J-6]
+// NoItems sets an empty list, as an error response has it. [J-6]
 func (r *ConsumerNamesResponse) NoItems() { r.Consumers = []string{} }
 
-// NoItems makes the list of an error an empty one. [J-6]
+// NoItems sets an empty list, as an error response has it. [J-6]
 func (r *ConsumerListResponse) NoItems() { r.Consumers = []*ConsumerInfo{} }
 
-// NoItems makes the list of an error an empty one. [J-6]
+// NoItems sets an empty list, as an error response has it. [J-6]
 func (r *StreamListResponse) NoItems() { r.Streams = []*StreamInfo{} }
 
-// SnapshotRequest is the body of a snapshot call. [jetstream-api.md 11]
+// SnapshotRequest is the body of a snapshot request. [jetstream-api.md 11]
 type SnapshotRequest struct {
 	DeliverSubject string `json:"deliver_subject"`
 	NoConsumers    bool   `json:"no_consumers"`
@@ -418,20 +415,20 @@ type SnapshotRequest struct {
 	CheckMsgs      bool   `json:"jsck"`
 }
 
-// SnapshotResponse comes before the chunks.
+// SnapshotResponse is sent before the chunks.
 type SnapshotResponse struct {
 	Response
 	Config *StreamConfig `json:"config,omitempty"`
 	State  *StreamState  `json:"state,omitempty"`
 }
 
-// RestoreRequest is the body of a restore call.
+// RestoreRequest is the body of a restore request.
 type RestoreRequest struct {
 	Config StreamConfig `json:"config"`
 	State  StreamState  `json:"state"`
 }
 
-// RestoreResponse is where the chunks are to be sent.
+// RestoreResponse has the subject to send the chunks to.
 type RestoreResponse struct {
 	Response
 	DeliverSubject string `json:"deliver_subject"`

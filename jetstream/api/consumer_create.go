@@ -2,16 +2,15 @@ package api
 
 import "strings"
 
-// ConsumerCall is a request to create a consumer, as its subject means it.
-// [jetstream-consumers.md 1]
+// ConsumerCall is a request to create a consumer, with what its subject implies. [jetstream-consumers.md 1]
 type ConsumerCall struct {
 	ConsumerRequest
 	Name      string // "" for one that the server names
-	Ephemeral bool   // and is not shown in the configuration
+	Ephemeral bool   // the server's name for it is not shown in the configuration
 }
 
-// ParseConsumerCall reads the forms of the create call: the tokens of its subject behind $JS.API, and
-// its body. strict refuses members that are not known.
+// ParseConsumerCall parses any form of the create request from the tokens of its subject after $JS.API and
+// its body. strict refuses unknown fields.
 func ParseConsumerCall(tokens []string, body []byte, strict bool) (*ConsumerCall, *Error) {
 	q := new(ConsumerCall)
 	if err := Decode(body, &q.ConsumerRequest, strict); err != nil {

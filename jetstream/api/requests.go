@@ -11,13 +11,13 @@ var Imported = []string{
 	"$JS.API.CONSUMER.UNPIN.>", "$JS.API.CONSUMER.RESET.>", "$JS.API.CONSUMER.LEADER.>",
 }
 
-// IsRepeatable reports whether two servers may carry out a call without harm, although it is no mere
-// question. typ is the middle part of its answer's type.
+// IsRepeatable reports whether two servers may both execute a request without harm, although it is not a
+// plain info or list request. typ is the middle part of its response type.
 func IsRepeatable(typ string) bool {
 	return slices.Contains([]string{"stream_msg_get", "stream_create", "consumer_create"}, typ)
 }
 
-// ChangesSubjects reports whether a call of that type changes which subjects are served.
+// ChangesSubjects reports whether a request of that type changes which subjects are served.
 func ChangesSubjects(typ string) bool {
 	return slices.Contains([]string{"stream_create", "stream_update", "stream_delete", "stream_restore", "consumer_create", "consumer_delete"}, typ)
 }
