@@ -11,8 +11,8 @@ import (
 // --port 4222, -DVV, -T=false. pflag would read -DVV as three flags and -sd as two,
 // so it never sees these arguments.
 //
-// It stops at the first word that is no flag; words has that one and all after it.
-// Errors have the reference's text. [C-11]
+// It stops at the first word that is no flag; words holds that word and the rest. Errors have nats-server's
+// text. [C-11]
 func serverArgs(args []string) (values flagValues, words []string, err error) {
 	values = flagValues{}
 	for len(args) > 0 {

@@ -134,7 +134,7 @@ func (f *auditFlags) askServers(nc *nats.Conn) (*auditResult, error) {
 	return r, nil
 }
 
-// errNoData is the error for an answer without data.
+// errNoData is the error for a response without data.
 var errNoData = errors.New("it has no data")
 
 // printAudit shows the result.

@@ -191,8 +191,8 @@ func withoutPassword(urls string) string {
 	return strings.Join(list, ",")
 }
 
-// gather publishes a request and handles the answers with take, until none has come for wait.
-// The first answer may take longer: first.
+// gather publishes a request and passes each response to take, until none has arrived for wait. first is the
+// timeout for the first response, which may take longer.
 func gather(nc *nats.Conn, subject string, question []byte, first, wait time.Duration, take func(data []byte) error) error {
 	inbox := nc.NewInbox()
 	sub, err := nc.SubscribeSync(inbox)

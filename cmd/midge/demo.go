@@ -117,7 +117,7 @@ const (
 
 // demoSystem has the servers and clients of the demo.
 type demoSystem struct {
-	folder  string // of streams
+	folder  string // holds the streams
 	otlp    string // url of a collector, empty for none
 	servers map[string]*server.Server
 	order   []*server.Server // as started
@@ -262,8 +262,8 @@ func startDemo(servers []demoServer, clients []demoClient, otlp string) (*demoSy
 	return s, s.addStream(demoStream)
 }
 
-// waitForLinks waits until the servers have found each other: each of a cluster
-// has a route, and each of EAST and WEST the other by gateway.
+// waitForLinks waits until the servers have found each other: every clustered server has a route, and every
+// server of EAST and WEST has a gateway to the other cluster.
 func (s *demoSystem) waitForLinks() error {
 	limit := time.NewTimer(demoTimeout)
 	defer limit.Stop()
@@ -279,7 +279,7 @@ func (s *demoSystem) waitForLinks() error {
 	return nil
 }
 
-// demoLook is how often the servers are asked for their links.
+// demoLook is the interval at which the servers' links are polled.
 const demoLook = 5 * time.Millisecond
 
 func (s *demoSystem) linked() bool {

@@ -128,8 +128,8 @@ var (
 	errValueRange  = errors.New("value out of range")
 )
 
-// check returns an error if v is no value for f, in the words of Go's flag package,
-// which the reference uses. [C-11]
+// check returns an error if v is not a valid value for f. The text is that of Go's flag package, which
+// nats-server uses. [C-11]
 func (f serverFlag) check(v string) error {
 	var err error
 	switch f.kind {

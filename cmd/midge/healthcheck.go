@@ -25,7 +25,7 @@ type healthcheck struct {
 	timeout time.Duration
 
 	proc      string // /proc, to find the server's process
-	ownServer bool   // the server is on this machine: the name in its certificate is not checked
+	ownServer bool   // the server is on this host: the name in its certificate is not checked
 }
 
 func (p *program) healthcheckCommand() *cobra.Command {
@@ -112,7 +112,7 @@ func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
 		return withRemedy(fmt.Errorf("unhealthy: %w", err), "is monitoring on? the server needs -m %d or http_port in its configuration", h.port)
 	}
 	defer resp.Body.Close()
-	const bodyLimit = 4096 // an answer is one line
+	const bodyLimit = 4096 // a response is one line
 	body, err := io.ReadAll(io.LimitReader(resp.Body, bodyLimit))
 	if err != nil {
 		return fmt.Errorf("unhealthy: read response from %q: %w", target, err)

@@ -21,8 +21,7 @@ import (
 // its command line, its configuration file, and this process's environment, which is
 // the same in a container. proc is /proc.
 //
-// Without them a server with no monitoring port, or another one than usual, would
-// appear to be unhealthy.
+// Without these options, a server with no monitoring port, or an unusual one, would appear to be unhealthy.
 func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -61,8 +60,8 @@ func (p *program) runningOptions(proc string) (*conf.Options, error) {
 	return opts, nil
 }
 
-// ownURL returns the URL of /healthz of a server on this machine, "" if monitoring is off
-// or the server chooses its port.
+// ownURL returns the URL of /healthz of a server on this host, "" if monitoring is off or the server chooses
+// its port.
 func ownURL(o *conf.Options) string {
 	scheme, port := "http", o.HTTPPort
 	if o.HTTPSPort > 0 {

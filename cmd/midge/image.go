@@ -40,8 +40,8 @@ func (p *program) completeFlags(values flagValues) error {
 	if len(files) == 0 {
 		return nil
 	}
-	// A mounted file is read unless another one is named: a flag such as -js must not
-	// cost the server its passwords.
+	// A mounted file is read unless another one is named: a flag such as -js must not make the server start
+	// without its passwords.
 	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaults)) {
 		file, err := mountedFile(files)
 		if err != nil {

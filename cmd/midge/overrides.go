@@ -23,8 +23,8 @@ func (v flagValues) override(o *conf.Options) error {
 	return v.overrideTLS(o)
 }
 
-// devSyncInterval is how often --dev syncs to disk. A power cut may lose messages that were
-// acknowledged since the last sync, as with the reference's default. [J-62]
+// devSyncInterval is how often --dev syncs to disk. A power cut may lose messages that were acknowledged since
+// the last sync, as with nats-server's default. [J-62]
 const devSyncInterval = 2 * time.Minute
 
 // overrideValues applies the flags that set one option each.
@@ -171,8 +171,8 @@ func serverTLS(o *conf.Options) (config *tls.Config, err error) {
 	return config, nil
 }
 
-// flagCertificate loads the files of -tlscert and -tlskey. The texts of the first two errors
-// are the reference's.
+// flagCertificate loads the files of -tlscert and -tlskey. The texts of the first two errors are
+// nats-server's.
 func flagCertificate(o *conf.Options) ([]tls.Certificate, error) {
 	if o.TLSCert == "" {
 		return nil, errors.New("TLS Server certificate must be present and valid")

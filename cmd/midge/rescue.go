@@ -68,13 +68,13 @@ This needs a user of the system account.`,
 	return c
 }
 
-// copyLeft is a remaining copy: its server has answered.
+// copyLeft is a surviving replica: its server has responded.
 type copyLeft struct {
 	server, id string
 	*api.RaftGroup
 }
 
-// stuckGroup is a group of copies, with the servers that did and did not answer.
+// stuckGroup is a Raft group, with the servers that did and did not respond.
 type stuckGroup struct {
 	account, name string
 	left          []copyLeft // the most complete one is first
@@ -133,7 +133,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 	return nil
 }
 
-// copies asks all servers for their copies.
+// copies asks all servers for their replicas.
 func (f *rescueFlags) copies(nc *nats.Conn) ([]*stuckGroup, error) {
 	type key struct{ account, name string }
 	groups := make(map[key]*stuckGroup)
@@ -181,7 +181,7 @@ func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*s
 				"midge js rescue --dry-run, without a name, shows all streams that wait; one with a single replica comes back with its server only")
 		}
 	}
-	slices.SortFunc(stuck, func(a, b *stuckGroup) int { // the list first
+	slices.SortFunc(stuck, func(a, b *stuckGroup) int { // the meta group first
 		return cmp.Or(cmp.Compare(a.left[0].Stream, b.left[0].Stream), cmp.Compare(a.account, b.account))
 	})
 	return stuck, nil
@@ -197,8 +197,8 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 	return n
 }
 
-// weigh sorts the remaining copies, the most complete one first, and returns why the group needs no
-// rescue, "" if it does.
+// weigh sorts the surviving replicas, the most complete one first, and returns why the group needs no rescue,
+// "" if it does.
 func (g *stuckGroup) weigh() (why string) {
 	slices.SortFunc(g.left, func(a, b copyLeft) int {
 		whole := func(c copyLeft) int {
@@ -270,7 +270,7 @@ func (p *program) confirm(yes bool) error {
 	return withRemedy(errors.New("nothing was changed"), "type yes, or use --yes in scripts")
 }
 
-// rescueGroup makes the most complete copy continue alone, and waits until it leads.
+// rescueGroup makes the most complete replica continue alone, and waits until it leads.
 func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 	best := g.left[0]
 	q, err := json.Marshal(api.RescueRequest{Account: g.account, Group: g.name})

@@ -18,8 +18,8 @@ func isCommand(word string) bool {
 	return slices.Contains(commandWords, word)
 }
 
-// isHelpTopic reports whether the words after "help" name a command. Otherwise help
-// shows the server's flags, as in the reference. [C-11]
+// isHelpTopic reports whether the words after "help" name a command. Otherwise help shows the server's flags,
+// as in nats-server. [C-11]
 func isHelpTopic(words []string) bool {
 	return len(words) > 0 && isCommand(words[0]) && words[0] != "help"
 }

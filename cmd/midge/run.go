@@ -11,9 +11,8 @@ import (
 	"github.com/midge-nats/midge/internal/process"
 )
 
-// runServer parses the server's command line and shows help or version, signals another
-// server, checks a configuration or runs a server. The order of precedence is the
-// reference's. [C-11]
+// runServer parses the server's command line and shows help or version, signals another server, checks a
+// configuration or runs a server. The order of precedence is nats-server's. [C-11]
 func (p *program) runServer(args []string) int {
 	values, words, err := serverArgs(args)
 	if err != nil {
@@ -50,9 +49,9 @@ func (p *program) runServer(args []string) int {
 	return p.serve(values)
 }
 
-// badUsage reports an invalid flag. It returns 0 like the reference, since scripts that
-// probe for flags rely on it. [C-11] With --ready-json it returns 1 and writes nothing to
-// standard output, so that the program that waits for the line notices.
+// badUsage reports an invalid flag. It returns 0 like nats-server, since scripts that probe for flags rely on
+// it. [C-11] With --ready-json it returns 1 and writes nothing to standard output, so that the program that
+// waits for the line notices.
 func (p *program) badUsage(args []string, err error) int {
 	fmt.Fprintln(p.stderr, err)
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {

@@ -34,14 +34,14 @@ func (p *program) testConfig(values flagValues) int {
 	if err == nil {
 		err = wouldStart(opts, values)
 	}
-	if errors.Is(err, conf.ErrNoSystemAccount) { // the reference's -t accepts this mistake, and scripts may rely on it
+	if errors.Is(err, conf.ErrNoSystemAccount) { // nats-server's -t accepts this mistake, and scripts may rely on it
 		fmt.Fprintf(p.stderr, "%s: a start with this file fails: %v\n", p.name, err)
 		err = nil
 	}
 	if err != nil {
 		return p.failConfig(err)
 	}
-	for _, w := range opts.Unused() { // the reference's -t accepts these files, so only check fails
+	for _, w := range opts.Unused() { // nats-server's -t accepts these files, so only check fails
 		fmt.Fprintln(p.stderr, w)
 	}
 	fmt.Fprintf(p.stderr, "%s: configuration file %s is valid (%s)\n", p.name, file, report.Digest)
@@ -82,8 +82,8 @@ func wouldStart(opts *conf.Options, values flagValues) error {
 	return err
 }
 
-// failConfig prints the errors of a configuration. A list of them ends with an empty
-// line, as in the reference. [C-5]
+// failConfig prints the errors of a configuration. A list of them ends with an empty line, as in nats-server.
+// [C-5]
 func (p *program) failConfig(err error) int {
 	status := p.fail(err)
 	var list *conf.Errors
@@ -117,8 +117,8 @@ func (v flagValues) overrideAll(o *conf.Options) error {
 	err := v.override(o)
 	o.NoSigs = true // this command handles signals itself
 	if o.JetStream && o.StoreDir == "" {
-		// Without a StoreDir the server would choose another folder if this one is in
-		// use, and be without its streams after a restart.
+		// Without a StoreDir the server would choose another directory if this one is in use, and be without
+		// its streams after a restart.
 		o.StoreDir = conf.DefaultStoreDir()
 	}
 	return err

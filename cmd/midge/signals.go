@@ -42,7 +42,7 @@ var handledSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP
 
 // watchSignals begins to catch signals; stop ends it.
 func watchSignals() (signals chan os.Signal, stop func()) {
-	signals = make(chan os.Signal, 8) // room for several at once
+	signals = make(chan os.Signal, 8) // buffers several that arrive at once
 	signal.Notify(signals, handledSignals...)
 	return signals, func() { signal.Stop(signals) }
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// storeFlags have the encryption of streams on disk.
+// storeFlags configure the encryption of streams on disk.
 type storeFlags struct {
 	key, previous, cipher string
 	config                string // server configuration to read them from
@@ -86,8 +86,8 @@ func (p *program) storeOptions(dir string, f *storeFlags) (file.Options, error) 
 	return o, nil
 }
 
-// eachStream calls do for every stream in a folder, and prints its errors. If there were
-// any, the command ends with status 1.
+// eachStream calls do for every stream in a directory, and prints its errors. If there were any, the command
+// ends with status 1.
 func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o file.Options) error) error {
 	if f.config != "" {
 		if _, err := readConfig(f.config, f, map[string][]byte{}); err != nil {
@@ -133,8 +133,7 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 	return nil
 }
 
-// isStreamDir reports whether a folder has the configuration of one of midge's streams,
-// readable or not.
+// isStreamDir reports whether a directory has the configuration of one of midge's streams, readable or not.
 func isStreamDir(dir string) bool {
 	_, err := metafile.Read(vfs.OS{}, dir, "stream")
 	return !errors.Is(err, fs.ErrNotExist)
@@ -199,7 +198,7 @@ func (p *program) checkStore(dir string, o file.Options) error {
 	return nil
 }
 
-// streamOf returns the folder of the stream whose messages are in dir.
+// streamOf returns the directory of the stream whose messages are in dir.
 func streamOf(dir string) string {
 	if filepath.Base(dir) == "msgs" {
 		return filepath.Dir(dir)

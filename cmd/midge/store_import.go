@@ -113,7 +113,7 @@ func portIsFree(config string, o *conf.Options) error {
 	return l.Close()
 }
 
-// showServers prints which nats-servers use the folder, or might.
+// showServers prints which nats-servers use the directory, or might.
 func (p *program) showServers(list []jetstream.ImportResult, dir string, dry bool) {
 	users, unknown := process.StoreUsers("/proc", dir)
 	for _, name := range users {
@@ -129,7 +129,7 @@ func (p *program) showServers(list []jetstream.ImportResult, dir string, dry boo
 	}
 }
 
-// freeBytes returns the free space on a folder's disk, math.MaxInt64 if it is not known.
+// freeBytes returns the free space on a directory's disk, math.MaxInt64 if it is not known.
 func freeBytes(dir string) int64 {
 	if n, ok := vfs.Free(dir); ok {
 		return n
@@ -237,8 +237,8 @@ func addConfigs(text []byte, streams map[string][]byte) bool {
 	return true
 }
 
-// ofNATSServer reports whether the folder msgs belongs to a stream of a nats-server, and
-// returns that stream and its root folder.
+// ofNATSServer reports whether the directory msgs belongs to a stream of a nats-server, and returns that
+// stream and its root directory.
 func ofNATSServer(msgs string) (root string, ref natsstore.Ref, ok bool) {
 	if full, err := filepath.Abs(msgs); err == nil {
 		msgs = full

@@ -182,8 +182,8 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	return result.published, p.follow(t, result, f, func() error { return f.pages.write(request, result, why) })
 }
 
-// finishTrace prints which rules decided and writes the files, as far as flags ask for it. The
-// files are written even if there is no explanation.
+// finishTrace prints which rules decided and writes the files, if the flags ask for that. The files are
+// written even if there is no explanation.
 func (p *program) finishTrace(f *traceFlags, r traceRequest, s *traced) (why *explain.Answer, unexplained error) {
 	why, unexplained = f.askWhy(r, s)
 	text := !f.json && !f.mermaid

@@ -129,8 +129,7 @@ func (f serverFlag) spelling() string {
 	return s
 }
 
-// printVersion prints the version of the protocol in the reference's format, which scripts
-// compare.
+// printVersion prints the version of the protocol in nats-server's format, which scripts compare.
 func (p *program) printVersion() {
 	fmt.Fprintf(p.stdout, "%s: v%s\n", p.name, version)
 }

@@ -26,14 +26,14 @@ type User struct {
 	ProxyRequired bool
 }
 
-// Rules are who may connect, compiled from the configuration. Immutable.
+// Rules define who may connect. They are compiled from the configuration, and immutable.
 type Rules struct {
 	Users map[string]*User // by name
 	NKeys map[string]*User // by public key
 	// Token and the single user belong to the global account.
 	Token  string
 	Single *User
-	// TokenProxyRequired is set if the token holds through a trusted proxy only.
+	// TokenProxyRequired is set if the token is valid only through a trusted proxy.
 	TokenProxyRequired bool
 	// Default is the user of clients without credentials, nil for none.
 	Default *User
@@ -126,8 +126,8 @@ func (r *Rules) find(c *core.Conn, req *protocol.Connect) (*User, error) {
 	return nil, errCredentials
 }
 
-// Anonymous reports whether a CONNECT gives no credentials. A JWT is none where
-// no operator is trusted. [client.md 3]
+// Anonymous reports whether a CONNECT gives no credentials. A JWT does not count as credentials unless an
+// operator is trusted. [client.md 3]
 func Anonymous(req *protocol.Connect) bool {
 	return req.User == "" && req.Pass == "" && req.Token == "" && req.NKey == ""
 }

@@ -60,8 +60,8 @@ func subjectParts(cert *x509.Certificate) []string {
 	return parts
 }
 
-// attributeText returns an encoded value as text, or as RFC 4514 writes what is
-// none.
+// attributeText returns an encoded value as text, or in the hexadecimal notation of RFC 4514 if it is not
+// text.
 func attributeText(encoded []byte) string {
 	var value any
 	if rest, err := asn1.Unmarshal(encoded, &value); err == nil && len(rest) == 0 {
@@ -72,9 +72,9 @@ func attributeText(encoded []byte) string {
 	return "#" + hex.EncodeToString(encoded)
 }
 
-// nameParts parses a configured distinguished name and returns its parts in the form of
-// [subjectParts]; nil if it is none. Parts are separated by commas, semicolons and plus
-// signs, or begin with slashes as in older versions of OpenSSL.
+// nameParts parses a configured distinguished name and returns its parts in the form of [subjectParts]; nil if
+// it is not a distinguished name. Parts are separated by commas, semicolons and plus signs, or begin with
+// slashes as in older versions of OpenSSL.
 func nameParts(name string) []string {
 	separators := ",;+"
 	if strings.HasPrefix(name, "/") {
@@ -125,9 +125,8 @@ func trimValue(value string) string {
 	return trimmed
 }
 
-// unescapeValue returns what a written value stands for: quotes around all of it,
-// escaped characters, bytes as two hexadecimal digits, and #, with which an encoded
-// value begins.
+// unescapeValue decodes an attribute value. It handles enclosing quotes, escaped characters, bytes written as
+// two hexadecimal digits, and the # that begins an encoded value.
 func unescapeValue(value string) string {
 	if encoded, ok := strings.CutPrefix(value, "#"); ok {
 		if b, err := hex.DecodeString(encoded); err == nil {

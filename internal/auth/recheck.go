@@ -11,11 +11,10 @@ import (
 // Silent closes a connection without an error message.
 var Silent = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
-// Recheck returns the error that closes a live connection when r replaces before, nil if it
-// stays. If its user is gone or has moved to another account, it is closed without a text. If
-// the password has changed, or the user may not come that way any more, it is an authorization
-// violation. Passwords are compared as configured: hashing each client's again would take
-// minutes. [C-18]
+// Recheck returns the error that closes a live connection when r replaces before, nil if it stays. If its user
+// is gone or has moved to another account, it is closed without a text. If the password has changed, or the
+// user may no longer use that type of connection, it is an authorization violation. Passwords are compared as
+// configured: hashing each client's again would take minutes. [C-18]
 func (r *Rules) Recheck(before *Rules, c *core.Conn, said *protocol.Connect) *protocol.Error {
 	g := c.Grant()
 	switch {

@@ -17,19 +17,19 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Config is what an asker needs to know of its server.
+// Config is what an Asker needs from its server.
 type Config struct {
 	Broker *core.Broker
 	Keys   func() (nkeys.KeyPair, error) // sign requests; called for the first one
 	Curve  nkeys.KeyPair                 // encrypts them
 	Server func() jwt.ServerID           // describes the server
-	// Timeout is how long an answer may take.
+	// Timeout returns how long to wait for a response.
 	Timeout func() time.Duration
 	// Refused is called for clients that the service of an account refused.
 	Refused func(acc *core.Account, c *core.Conn)
 }
 
-// Asker asks authorization services. Any goroutine may use it.
+// Asker sends requests to authorization services. Any goroutine may use it.
 type Asker struct {
 	Config
 	server  func() (*signer, error)
@@ -40,7 +40,7 @@ type Asker struct {
 
 	mu      sync.Mutex // guards the fields below
 	inboxes map[*core.Account]*core.Subscription
-	waiting map[string]chan []byte // answers by reply subject
+	waiting map[string]chan []byte // responses by reply subject
 }
 
 // signer is the key that signs requests, and the server's id for services.
@@ -92,7 +92,7 @@ type Target struct {
 	XKey    string        // the public key to encrypt requests for, "" for none
 	// Token is the user JWT of a client in operator mode, nil otherwise.
 	Token *jwt.UserClaims
-	// Signed reports whether a key may sign the answer.
+	// Signed reports whether a key may sign the response.
 	Signed func(issuer, issuerAccount string) bool
 }
 
@@ -102,7 +102,7 @@ const audience = "nats-authorization-request"
 // xkeyHeader is the header with the public key of the server that encrypted the request.
 const xkeyHeader = "Nats-Server-Xkey"
 
-// errNobody is the error when the service does not run.
+// errNobody is the error returned when the service is not running.
 var errNobody = errors.New("no authorization service listens")
 
 // Ask asks a service for the user of a client. It blocks the client's read loop. The
@@ -170,7 +170,7 @@ func (k *Asker) request(server *signer, c *core.Conn, req *protocol.Connect, t T
 	return protocol.AppendWithHeader(nil, nil, xkeyHeader, k.xkey), sealed, nil
 }
 
-// exchange publishes a request and waits for the answer.
+// exchange publishes a request and waits for the response.
 func (k *Asker) exchange(acc *core.Account, header, payload []byte) ([]byte, error) {
 	if err := k.listen(acc); err != nil {
 		return nil, err
@@ -230,7 +230,7 @@ func (k *Asker) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg
 	}
 	select {
 	case ch <- append([]byte(nil), m.Payload()...):
-	default: // the first answer counts
+	default: // the first response counts
 	}
 	return true
 }
@@ -238,8 +238,7 @@ func (k *Asker) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg
 // jwtPrefix begins every JWT that is not encrypted.
 const jwtPrefix = "eyJ"
 
-// read decodes an answer, and checks that it is from the service, for this server and
-// about this request.
+// read decodes a response, and checks that it is from the service, for this server and about this request.
 func (k *Asker) read(answer []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
 	defer resolver.Guard(&err)
 	if len(answer) == 0 {

@@ -16,7 +16,7 @@ import (
 
 // Rules are the auth_callout block of a configuration, compiled. Immutable.
 type Rules struct {
-	Issuer  string        // public key that signs answers and users
+	Issuer  string        // public key that signs responses and users
 	Account *core.Account // where the service listens
 	Users   []string      // names or keys of users that the service does not check
 	XKey    string        // "" for none
@@ -81,8 +81,8 @@ func (r *Rules) allows(account string) bool {
 	return len(r.Allowed) == 0 || slices.Contains(r.Allowed, account) || account == r.Account.Name()
 }
 
-// Guard denies the users of the service's account to publish requests as if they were the
-// server. An error is passed on.
+// Guard forbids the users of the service's account to publish authorization requests as if they were the
+// server. It passes an error through.
 func (s *Static) Guard(g *core.Grant, err error) (*core.Grant, error) {
 	r := s.rules.Load()
 	if err != nil || r == nil || g.Account != r.Account {

@@ -15,16 +15,16 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// account is an account in use, as its claims were compiled.
+// account is an account in use, compiled from its claims.
 type account struct {
-	// Immutable: an update puts another account in its place.
+	// Immutable: an update replaces the whole account.
 	id     string
 	token  string
 	claims *jwt.AccountClaims
 	core   *core.Account
 
 	defaults access.Rules // of users without permissions of their own
-	// Those of the claims that can be compiled, in their order.
+	// The exports of the claims that could be compiled, in their original order.
 	exports  []export
 	mappings *subject.Mappings
 	tracing  *core.Tracing
@@ -64,10 +64,10 @@ func (t *Trust) parseAccount(id, token string) (*jwt.AccountClaims, error) {
 	return c, nil
 }
 
-// errDataLimit is the warning about a limit that the reference does not enforce either.
+// errDataLimit is the warning about a limit that nats-server does not enforce either.
 var errDataLimit = errors.New(`the limit "data" is not enforced: limit "payload", "conn" and JetStream storage instead`)
 
-// errMismatch is the answer to a token under another account's subject.
+// errMismatch is the error for a token that is pushed on another account's subject.
 var errMismatch = errors.New("subject does not match jwt content")
 
 // validationError is the error for claims that contradict themselves.
@@ -147,7 +147,7 @@ func newExport(e *jwt.Export) *core.Export {
 		Subject: string(e.Subject), Service: e.IsService(), Threshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
 	}
 	if l := e.Latency; l != nil && e.IsService() && subject.ValidLiteral(string(l.Results)) {
-		x.Latency = &core.Latency{Subject: string(l.Results), Sampling: int(l.Sampling)} // 0 is by headers, as there
+		x.Latency = &core.Latency{Subject: string(l.Results), Sampling: int(l.Sampling)} // 0 means sampling by headers, in both
 	}
 	switch {
 	case e.IsStreamResponse():
@@ -185,7 +185,7 @@ func rules(p *jwt.Permissions) access.Rules {
 	return r
 }
 
-// limits returns what the account's connections may have.
+// limits returns the limits on the account's connections.
 func (a *account) limits() core.AccountLimits {
 	l := &a.claims.Limits
 	return core.AccountLimits{
@@ -193,7 +193,7 @@ func (a *account) limits() core.AccountLimits {
 	}
 }
 
-// streamLimits returns what the account may store, nil for nothing. [J-123]
+// streamLimits returns the account's JetStream limits, nil if it may store nothing. [J-123]
 func (a *account) streamLimits() *jwt.OperatorLimits {
 	if !a.claims.Limits.IsJSEnabled() {
 		return nil

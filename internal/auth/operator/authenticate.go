@@ -17,14 +17,14 @@ type Delegation struct {
 	Account *core.Account
 	ID      string // its public key
 	XKey    string // to seal requests for, "" for none
-	// Token is what the client came with.
+	// Token is the user JWT that the client presented.
 	Token *jwt.UserClaims
 	// Signed reports whether a key signs for the account.
 	Signed func(issuer, issuerAccount string) bool
 }
 
-// Delegate asks an authorization service who a client is. The signature of the claims
-// that it returns has been checked, and nothing else.
+// Delegate asks an authorization service who a client is. Only the signature of the returned claims has been
+// checked.
 type Delegate func(c *core.Conn, req *protocol.Connect, d Delegation) (*jwt.UserClaims, error)
 
 // SetDelegate sets the function that asks the authorization services of accounts. It must

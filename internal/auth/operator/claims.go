@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// The answers about claims. [accounts.md 10]
+// The response texts of the claims API. [accounts.md 10]
 const (
 	textUpdated   = "jwt updated"
 	textError     = "jwt update resulted in error"
@@ -26,8 +26,8 @@ const (
 var errForgets = errors.New("the memory resolver forgets pushed accounts at a restart: " +
 	"put the new JWT into resolver_preload and reload, or configure a resolver of type full")
 
-// handleLookup answers with an account's token, or with an empty message if the account is
-// unknown. A request that names no account's key is not answered.
+// handleLookup responds with an account's token, or with an empty message if the account is unknown. A request
+// that names no account's key gets no response.
 func (s *Service) handleLookup(p *core.Publisher, r *claimsRequest) {
 	if !nkeys.IsValidPublicAccountKey(r.account) {
 		return
@@ -68,12 +68,12 @@ func (s *Service) handleUpdate(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", updated{Account: id, Code: 200, Message: textUpdated})
 }
 
-// handleList answers with all accounts.
+// handleList responds with all accounts.
 func (s *Service) handleList(p *core.Publisher, r *claimsRequest) {
 	s.replyJSON(p, r, "data", s.dir.List())
 }
 
-// handleDelete removes the accounts that an operator signed a list of.
+// handleDelete removes the accounts in a list that an operator has signed.
 func (s *Service) handleDelete(p *core.Publisher, r *claimsRequest) {
 	requester, ids, err := s.deletable(string(r.payload))
 	what := fmt.Sprintf("delete accounts request by %s failed", requester)

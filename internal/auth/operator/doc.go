@@ -2,10 +2,9 @@
 // accounts, an account's keys sign users, and the server trusts nobody but the
 // operators that its configuration names.
 //
-// A [Trust] knows the operators' keys. A [Manager] has the accounts in use: it
-// gets their JWTs from a resolver, compiles claims into the accounts of core,
-// and authenticates users ([Manager] is a core.Authenticator). A [Service]
-// answers the subjects by which JWTs are pushed, and asks other servers.
+// A [Trust] knows the operators' keys. A [Manager] has the accounts in use: it gets their JWTs from a
+// resolver, compiles claims into the accounts of core, and authenticates users ([Manager] is a
+// core.Authenticator). A [Service] serves the subjects on which JWTs are pushed, and asks other servers.
 //
 // An account is named by its public key; the name in its claims is only displayed. No token
 // is trusted until its chain of signatures ends at an operator.

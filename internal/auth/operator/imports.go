@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// compileImports compiles the imports of an account. Those that are not allowed are left out
-// and listed in problems. until is when the first permission for the others expires, zero
-// for never. Manager.mu is held.
+// compileImports compiles the imports of an account. Those that are not allowed are left out and listed in
+// problems. until is when the first activation token of the remaining imports expires, zero for never.
+// Manager.mu is held.
 func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.StreamImport, services []*core.ServiceImport, until time.Time, problems []error) {
 	for _, im := range a.claims.Imports {
 		from := m.accounts[im.Account]
@@ -55,9 +55,8 @@ func (m *Manager) compileImports(a *account, now time.Time) (streams []*core.Str
 	return streams, services, until, problems
 }
 
-// subjects returns an import's subject in the exporting account and in its own.
-// The deprecated "to" is a prefix of streams, and of services the exporter's
-// subject.
+// subjects returns an import's subject in the exporting account and in its own. The deprecated "to" is a
+// prefix for a stream import, and the exporter's subject for a service import.
 func subjects(im *jwt.Import) (remote, local string) {
 	remote, local = string(im.Subject), string(im.LocalSubject)
 	to := im.GetTo()

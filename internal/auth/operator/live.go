@@ -32,7 +32,7 @@ func (m *Manager) applyClaims(a *account) {
 	}
 }
 
-// expireAccount closes the connections that an account's claims let in, now that these have
+// expireAccount closes the connections that were admitted under an account's claims, once the claims have
 // expired.
 func (m *Manager) expireAccount(a *account) {
 	m.mu.Lock()
@@ -121,8 +121,8 @@ func rulesOf(g *core.Grant) *access.Rules {
 	return &r
 }
 
-// DropAccounts takes accounts out of use whose tokens were deleted, and closes their
-// connections with the reason.
+// DropAccounts unloads the accounts whose tokens were deleted, and closes their connections with the given
+// reason.
 func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -206,7 +206,7 @@ func (m *Manager) Opened(c *core.Conn) {
 // Left implements core.Events.
 func (m *Manager) Left(*core.Account) {}
 
-// Closed completes core.Events.
+// Closed implements core.Events.
 func (m *Manager) Closed(*core.Conn, protocol.CloseReason) {}
 
 // UpdateAccount checks a new token of an account and stores it. If the account is in use, or

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// Config is what a manager needs to know.
+// Config configures a Manager.
 type Config struct {
 	Broker *core.Broker
 	Trust  *Trust
@@ -53,7 +53,7 @@ type Manager struct {
 	pinned   atomic.Pointer[[]string]
 	sentinel atomic.Pointer[string]
 
-	mu       sync.Mutex // guards the fields below, and what accounts are in core
+	mu       sync.Mutex // guards the fields below, and the state of the accounts in core
 	accounts map[string]*account
 	stopped  bool
 }
@@ -155,8 +155,8 @@ type parsed struct {
 	claims *jwt.AccountClaims
 }
 
-// fetchExporters adds the accounts that others import from, as far as they can be fetched in
-// time. An account works without them.
+// fetchExporters adds the accounts that others import from, if they can be fetched in time. An account works
+// without them.
 func (m *Manager) fetchExporters(ctx context.Context, found map[string]parsed) map[string]parsed {
 	var queue []string
 	for id := range found {

@@ -17,15 +17,14 @@ import (
 	"github.com/midge-nats/midge/internal/base/queue"
 )
 
-// Service is the side of the system account by which JWTs are pushed to this
-// server and spread between servers. One goroutine owns its publisher and does
-// the work; handlers only queue it.
+// Service is the service in the system account through which JWTs are pushed to this server and spread between
+// servers. One goroutine owns its publisher and does the work; handlers only queue it.
 type Service struct {
 	broker  *core.Broker
 	account *core.Account // the system account
 	manager *Manager
 	dir     *resolver.Dir // nil where tokens are not kept in files
-	every   time.Duration // between comparisons with other servers; 0 for none
+	every   time.Duration // interval between comparisons with other servers; 0 for none
 	forgets bool          // pushes are refused
 	gateway string
 
@@ -41,13 +40,13 @@ type Service struct {
 	waiting map[string]chan string // tokens asked for, by reply subject
 }
 
-// ServiceConfig is what a service needs to know.
+// ServiceConfig configures a Service.
 type ServiceConfig struct {
 	Broker  *core.Broker
 	Account *core.Account // the system account
 	Manager *Manager      // whose accounts are pushed
 	Dir     *resolver.Dir // nil where tokens are not kept in files
-	Every   time.Duration // between comparisons with other servers; 0 for none
+	Every   time.Duration // interval between comparisons with other servers; 0 for none
 	// Forgets is set if a pushed token would be lost at the next start, which would let
 	// revoked users in again. Pushes are refused then.
 	Forgets bool
@@ -55,7 +54,7 @@ type ServiceConfig struct {
 	Gateway string
 }
 
-// maxJobs bounds the requests that wait. Those beyond have no answer.
+// maxJobs bounds the queued requests. Further ones get no response.
 const maxJobs = 4096
 
 // NewService makes a service.
@@ -74,7 +73,7 @@ type claimsRequest struct {
 	payload        []byte
 }
 
-// The beginnings of the subjects that name an account.
+// The prefixes of the subjects that name an account.
 const (
 	accountPrefix    = "$SYS.REQ.ACCOUNT."
 	oldAccountPrefix = "$SYS.ACCOUNT."
@@ -179,7 +178,7 @@ func (s *Service) Stop() {
 	s.subs = nil
 }
 
-// loop does the queued work, and compares the tokens with other servers at times.
+// loop does the queued work, and periodically compares the tokens with those of other servers.
 func (s *Service) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)
@@ -217,7 +216,7 @@ func (s *Service) compareTokens(p *core.Publisher) {
 	}
 }
 
-// handleReply takes answers to this server's own requests.
+// handleReply handles responses to this server's own requests.
 func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if len(m.Payload()) == 0 {
 		return true // the account is unknown there, or no more tokens follow
@@ -231,7 +230,7 @@ func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.M
 	if ch := s.waiting[subject]; ch != nil {
 		select {
 		case ch <- text:
-		default: // the first answer is enough
+		default: // the first response is enough
 		}
 	}
 	return true
@@ -265,14 +264,14 @@ func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 	}
 }
 
-// reply answers a request, if an answer is wanted.
+// reply sends a response if the request has a reply subject.
 func (s *Service) reply(p *core.Publisher, r *claimsRequest, payload []byte) {
 	if r.reply != "" {
 		p.PublishInternal(s.account, []byte(r.reply), nil, nil, payload)
 	}
 }
 
-// replyJSON answers in the envelope of this server.
+// replyJSON sends a response in this server's JSON envelope.
 func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, value any) {
 	server := json.RawMessage("{}")
 	if b := s.broker.Server(); b != nil {
@@ -286,7 +285,7 @@ func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, val
 	s.reply(p, r, text)
 }
 
-// updated is the answer to a request that changed claims.
+// updated is the response to a request that changed claims.
 type updated struct {
 	Account     string `json:"account,omitempty"`
 	Code        int    `json:"code"`

@@ -14,8 +14,8 @@ type Store interface {
 // Source is where a manager gets tokens.
 type Source struct {
 	Store Store
-	// Remote asks other servers for a token, ErrUnknown when none answers in
-	// time; nil where there are none to ask. It ends with the context.
+	// Remote asks other servers for a token until the context ends, and returns ErrUnknown if none responds in
+	// time. It is nil if there are no other servers.
 	Remote func(ctx context.Context, id string) (string, error)
 }
 

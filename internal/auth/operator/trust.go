@@ -28,7 +28,7 @@ type Trust struct {
 	strict map[string]bool // all keys of operators that allow signing keys only
 }
 
-// The refusals of an issuer. [accounts.md 10]
+// The errors for an issuer that is refused. [accounts.md 10]
 var (
 	errSigningKey = errors.New("operator requires issuer to be a signing key")
 	errUntrusted  = errors.New("account not signed by a trusted operator")
@@ -135,7 +135,7 @@ func assertVersion(c *jwt.OperatorClaims, version string) error {
 	return nil
 }
 
-// checkIssuer reports whether a key may sign accounts; nil if it may.
+// checkIssuer returns an error unless the key may sign accounts.
 func (t *Trust) checkIssuer(issuer string) error {
 	switch {
 	case t.keys[issuer]:

@@ -61,7 +61,7 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 	switch {
 	case a.expired(now):
 		return nil, errors.New("account is expired")
-	case !expires.IsZero() && !now.Before(expires): // the library lets the last second pass
+	case !expires.IsZero() && !now.Before(expires): // the JWT library still accepts it in its last second
 		return nil, errExpired
 	case limits.BearerToken && a.claims.Limits.DisallowBearer:
 		return nil, errors.New("account does not allow bearer tokens")
@@ -84,7 +84,7 @@ func (a *account) admit(c *core.Conn, u *User, now time.Time) (*core.Grant, erro
 		expires = until
 	}
 	shown := &core.UserToken{Issuer: u.Claims.Issuer, Tags: u.Claims.Tags}
-	if !limits.BearerToken && !u.Claims.BearerToken { // a bearer token alone lets its reader in
+	if !limits.BearerToken && !u.Claims.BearerToken { // a bearer token admits anyone who can read it
 		shown.JWT = u.Token
 	}
 	return &core.Grant{

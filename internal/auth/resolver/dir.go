@@ -18,7 +18,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// The names of files: of tokens, of deleted ones, and of those being written.
+// The parts of file names: for tokens, deleted tokens, and files being written.
 const (
 	suffix        = ".jwt"
 	deletedSuffix = ".jwt.deleted"
@@ -28,9 +28,8 @@ const (
 // Settings configure a directory of tokens.
 type Settings struct {
 	Dir string
-	// Cache drops tokens: the one used longest ago when there are more than
-	// Limit, and each when TTL has passed since it was saved. Otherwise a
-	// token over the limit is refused.
+	// Cache makes the directory evict tokens: the least recently used when there are more than Limit, and any
+	// that was saved more than TTL ago. Otherwise a token over the limit is refused.
 	Cache bool
 	Limit int64         // tokens; 0 for any number
 	TTL   time.Duration // 0 for ever
@@ -38,16 +37,15 @@ type Settings struct {
 	AllowDelete, HardDelete bool
 }
 
-// Dir keeps tokens as files, <account>.jwt. What Save has returned from
-// survives a crash; a crash within it leaves the old token or the new one,
-// whole.
+// Dir keeps tokens in files named <account>.jwt. A token survives a crash once Save has returned; a crash
+// during Save leaves either the old or the new token intact.
 type Dir struct {
 	set  Settings
-	step func(name string) error // between the steps of writing; a test's crash
+	step func(name string) error // called between the steps of a write, so that tests can simulate a crash
 
 	mu      sync.Mutex // guards the fields below and the directory
 	entries map[string]*entry
-	hash    [sha256.Size]byte // of all tokens, exclusive or
+	hash    [sha256.Size]byte // XOR of the hashes of all tokens
 	uses    uint64
 }
 
@@ -56,7 +54,7 @@ type entry struct {
 	hash  [sha256.Size]byte
 	iat   int64 // Unix seconds
 	saved time.Time
-	used  uint64 // when, as a count of uses
+	used  uint64 // the value of the use counter at the last use
 }
 
 // ErrNoDelete is the error when the configuration does not allow deletion.
@@ -75,7 +73,7 @@ func Open(set Settings) (d *Dir, ignored []error, err error) {
 	}
 	for _, f := range files {
 		name := f.Name()
-		if d.unfinished(name) { // of a crash
+		if d.unfinished(name) { // left over from a crash
 			if err := os.Remove(filepath.Join(set.Dir, name)); err != nil {
 				ignored = append(ignored, fmt.Errorf("jwt directory: %w", err))
 			}
@@ -162,7 +160,8 @@ func (d *Dir) updateDigest(e *entry) {
 
 func (d *Dir) path(id string) string { return filepath.Join(d.set.Dir, id+suffix) }
 
-// read returns an account's token, which people may have put there as their tools save it.
+// read returns an account's token. The file may also have been put there by hand, in the form in which tools
+// save a token.
 func (d *Dir) read(id string) (string, error) {
 	b, err := textfile.ReadArmored(d.path(id))
 	if err != nil {
@@ -195,15 +194,14 @@ func (d *Dir) outlived(e *entry) bool {
 	return d.set.TTL > 0 && time.Since(e.saved) > d.set.TTL
 }
 
-// Save writes an account's token in the place of the one before.
+// Save writes an account's token, replacing the previous one.
 func (d *Dir) Save(id, token string) error {
 	_, err := d.save(id, token, func(int64, *entry) bool { return true })
 	return err
 }
 
-// SaveIfNewer writes a token unless the one that is there was signed later, and
-// reports whether it has. Of two that were signed within a second all servers
-// take the same.
+// SaveIfNewer writes a token unless the stored one was signed later, and reports whether it did. Of two tokens
+// signed in the same second, all servers choose the same one.
 func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 	return d.save(id, token, func(iat int64, e *entry) bool {
 		if iat != e.iat {
@@ -214,15 +212,14 @@ func (d *Dir) SaveIfNewer(id, token string) (bool, error) {
 	})
 }
 
-// Preload writes a configured token unless the one that is there was signed
-// later. Of two that were signed within a second the one that is there counts:
-// it was pushed after the server had started with the other.
+// Preload writes a configured token unless the stored one was signed later. If both were signed in the same
+// second the stored one wins: it was pushed after the server had started with the configured one.
 func (d *Dir) Preload(id, token string) error {
 	_, err := d.save(id, token, func(iat int64, e *entry) bool { return iat > e.iat })
 	return err
 }
 
-// save writes a token that replaces says is to take the place of an entry.
+// save writes a token. If the account has one already, replaces decides whether to overwrite it.
 func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (bool, error) {
 	whose, iat, err := issued(token)
 	if err != nil {
@@ -244,7 +241,7 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 		if err := d.makeRoom(); err != nil {
 			return false, err
 		}
-		// What is there under this name is no token of the account.
+		// The existing file of this name does not hold a token of the account.
 		if err := d.setAside(d.path(id)); err != nil {
 			return false, err
 		}
@@ -256,7 +253,7 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 	return true, nil
 }
 
-// makeRoom keeps one more token within the limit.
+// makeRoom makes sure that one more token fits within the limit.
 func (d *Dir) makeRoom() error {
 	if d.set.Limit <= 0 || int64(len(d.entries)) < d.set.Limit {
 		return nil
@@ -273,7 +270,7 @@ func (d *Dir) makeRoom() error {
 	return d.remove(oldest, true)
 }
 
-// remove takes a token away for good, or out of the way.
+// remove deletes a token's file, or renames it.
 func (d *Dir) remove(id string, hard bool) error {
 	var err error
 	if hard {
@@ -300,7 +297,7 @@ func (d *Dir) MayDelete() error {
 	return nil
 }
 
-// Delete removes tokens, if that is allowed. Unknown ones are gone already.
+// Delete removes tokens, if that is allowed. It ignores unknown accounts.
 func (d *Dir) Delete(ids []string) error {
 	if err := d.MayDelete(); err != nil {
 		return err
@@ -318,7 +315,7 @@ func (d *Dir) Delete(ids []string) error {
 	return nil
 }
 
-// List returns the accounts that there are tokens of, sorted.
+// List returns the accounts that have a token, sorted.
 func (d *Dir) List() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -330,15 +327,15 @@ func (d *Dir) List() []string {
 	return ids
 }
 
-// Hash returns the exclusive or of the SHA-256 of all tokens: two directories with
-// the same one hold the same.
+// Hash returns the XOR of the SHA-256 hashes of all tokens. Directories with equal hashes hold the same
+// tokens.
 func (d *Dir) Hash() [sha256.Size]byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.hash
 }
 
-// Full reports whether the directory is to hold the token of every account.
+// Full reports whether the directory is meant to hold the token of every account.
 func (d *Dir) Full() bool { return !d.set.Cache }
 
 // Path returns where the directory is.

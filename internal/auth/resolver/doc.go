@@ -1,10 +1,8 @@
 // Package resolver keeps the JWTs of accounts, or fetches them: from memory,
 // from a URL, or from a directory of files.
 //
-// A resolver knows tokens by the public key of their account. Whether a token
-// is to be trusted is not its business: package operator judges every token
-// that comes out and every one that goes in. All types here may be used by any
-// goroutine.
+// A resolver knows tokens by the public key of their account. It does not decide whether a token is trusted:
+// package operator checks every token that is loaded or saved. All types here may be used by any goroutine.
 package resolver
 
 import (
@@ -15,11 +13,11 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// ErrUnknown is what a resolver says of an account that it has no token of.
+// ErrUnknown means that the resolver has no token for the account.
 var ErrUnknown = errors.New("account unknown")
 
-// issued returns the subject of a token and when it was signed, in Unix seconds. The
-// error is the library's.
+// issued returns the subject of a token and when it was signed, in Unix seconds. Errors come from the JWT
+// library.
 func issued(token string) (id string, at int64, err error) {
 	c, err := Decode(token)
 	if err != nil {
@@ -28,9 +26,9 @@ func issued(token string) (id string, at int64, err error) {
 	return c.Subject, c.IssuedAt, nil
 }
 
-// Decode reads an account's token and checks its signature. The library is kept
-// from what its own validation trips over: entries that are null. A panic of
-// it is an error: tokens come from the network.
+// Decode parses an account's token and checks its signature. It guards against null entries, which the JWT
+// library's validation cannot handle. A panic in that library becomes an error, because tokens come from the
+// network.
 func Decode(token string) (c *jwt.AccountClaims, err error) {
 	defer Guard(&err)
 	if c, err = jwt.DecodeAccountClaims(token); err != nil {
@@ -52,7 +50,7 @@ func Decode(token string) (c *jwt.AccountClaims, err error) {
 	return c, nil
 }
 
-// Guard turns a panic of the JWT library into an error. It is to be deferred.
+// Guard turns a panic of the JWT library into an error. Call it with defer.
 func Guard(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("malformed jwt: %v", r)

@@ -29,7 +29,7 @@ func (m *Memory) Save(id, token string) error {
 	return nil
 }
 
-// Store is Save by the name that programs know which fill a resolver themselves.
+// Store is Save under the name that is used by programs which fill a resolver themselves.
 func (m *Memory) Store(id, token string) error { return m.Save(id, token) }
 
 // Remove forgets an account's token.

@@ -17,15 +17,14 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// URL asks a web server: the account's public key is appended to its base.
+// URL fetches tokens from a web server: the account's public key is appended to its base.
 type URL struct {
 	base    string
 	timeout time.Duration
 	client  atomic.Pointer[http.Client]
 }
 
-// NewURL makes one. A request may take no longer than timeout. tls is nil for
-// the system's roots.
+// NewURL returns a URL resolver. A request may take no longer than timeout. tls is nil for the system's roots.
 func NewURL(base string, timeout time.Duration, tls *tls.Config) *URL {
 	if !strings.HasSuffix(base, "/") {
 		base += "/"
@@ -43,7 +42,7 @@ func (u *URL) SetTLS(tls *tls.Config) {
 	}
 }
 
-// Reachable asks for no account in particular, which must be answered too.
+// Reachable requests the base URL without an account, which must succeed too.
 func (u *URL) Reachable() error {
 	_, err := u.get("")
 	return err
@@ -52,14 +51,14 @@ func (u *URL) Reachable() error {
 // Load fetches an account's token.
 func (u *URL) Load(id string) (string, error) { return u.get(id) }
 
-// Save does nothing: what is pushed counts while the account is in use, and the
-// web server is told by others.
+// Save does nothing. A pushed token applies while the account is in use; updating the web server is up to
+// others.
 func (u *URL) Save(string, string) error { return nil }
 
 // Close ends idle connections.
 func (u *URL) Close() { u.client.Load().CloseIdleConnections() }
 
-// get fetches what is below the base. Its errors do not show the credentials in the URL.
+// get fetches a path below the base URL. Its errors do not show the credentials in the URL.
 func (u *URL) get(id string) (token string, err error) {
 	where := redact.URL(u.base + id)
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, u.base+id, nil)

@@ -7,9 +7,8 @@ import (
 	"path/filepath"
 )
 
-// write puts a token into its file so that a crash at any point leaves the old
-// file or the new one: a file of its own, synced, then renamed, and the
-// directory synced.
+// write replaces a token's file so that a crash at any point leaves the old file or the new one: it writes and
+// syncs a temporary file, renames it, and syncs the directory.
 func (d *Dir) write(id, token string) (err error) {
 	f, err := os.CreateTemp(d.set.Dir, tempPrefix)
 	if err != nil {
@@ -52,7 +51,7 @@ func (d *Dir) write(id, token string) (err error) {
 // errCrash ends a write as a crash would: nothing is tidied up.
 var errCrash = errors.New("crash")
 
-// syncDir makes what happened to names last.
+// syncDir makes the changes to a directory's entries durable.
 func (d *Dir) syncDir() error {
 	f, err := os.Open(filepath.Clean(d.set.Dir))
 	if err != nil {

@@ -57,8 +57,8 @@ func (c *cache) configure(next cacheSettings) {
 	}
 }
 
-// save writes the file if the entries have changed. It first takes in what other servers
-// with the same directory have saved.
+// save writes the file if the entries have changed. It first merges what other servers with the same directory
+// have saved.
 func (c *cache) save() {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()

@@ -95,7 +95,7 @@ func (m *Manager) fetch(q query) (*response, error) {
 				return o.response, nil
 			}
 			failed++
-			if err == nil || errors.Is(err, errUnreachable) { // an invalid response weighs more
+			if err == nil || errors.Is(err, errUnreachable) { // an invalid response takes precedence
 				err = o.err
 			}
 		}

@@ -16,7 +16,7 @@ const (
 	maxTimedOut = 100_000
 )
 
-// flightKey says which handshakes share a request. [V-6]
+// flightKey identifies which handshakes share a request. [V-6]
 type flightKey struct {
 	cert    fingerprint
 	timeout time.Duration
@@ -26,7 +26,7 @@ type flightKey struct {
 type flight struct {
 	done    chan struct{} // closed when outcome is set
 	outcome outcome
-	retry   bool // the request before it timed out
+	retry   bool // the previous request timed out
 }
 
 // lookup is a certificate's status, from the cache or on its way.

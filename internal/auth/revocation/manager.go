@@ -44,7 +44,7 @@ type Manager struct {
 	client *http.Client
 	peers  *cache        // responses about other certificates
 	own    *cache        // staples, for a start while the responder is down
-	wake   chan struct{} // tells run of a new plan
+	wake   chan struct{} // notifies run of a new plan
 
 	plan         atomic.Pointer[Plan]
 	running      sync.Once
@@ -53,7 +53,7 @@ type Manager struct {
 	// Guarded by mu.
 	mu       sync.Mutex
 	flights  map[flightKey]*flight
-	timedOut map[fingerprint]bool // the last request for the certificate did
+	timedOut map[fingerprint]bool // certificates whose last request timed out
 }
 
 // New returns a manager for valid options, which it changes as Prepare does. It opens
@@ -87,8 +87,8 @@ func (m *Manager) Start() error {
 // Fetch gets the staples that a reload adds. An error means that the plan must not be applied.
 func (m *Manager) Fetch(p *Plan) error { return m.fetchStaples(p, m.plan.Load()) }
 
-// fetchStaples leaves out what the old plan has on the same terms, so that an outage of
-// the responder does not block unrelated reloads.
+// fetchStaples skips the staples that the old plan has with the same settings, so that an outage of the
+// responder does not block unrelated reloads.
 func (m *Manager) fetchStaples(p, old *Plan) error {
 	for key, s := range p.staples {
 		unchanged := old.staples[key] == s && old.mode == p.mode && old.required == p.required

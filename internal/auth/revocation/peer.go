@@ -18,7 +18,7 @@ var (
 	errServerNotValid = errors.New("server not OCSP valid")
 )
 
-// The reasons in events, as the reference words them.
+// The reasons in events, in nats-server's wording.
 const (
 	reasonFetch  = "Failed OCSP response fetch"
 	reasonParse  = "Failed OCSP response parse"

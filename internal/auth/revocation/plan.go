@@ -177,7 +177,7 @@ func (p *Plan) endsOnRevocation() bool {
 	return p.mode == conf.OCSPModeAlways || p.mode == conf.OCSPModeMust
 }
 
-// planCaches says where responses are kept. No directory is used unless its feature is. [V-5]
+// planCaches determines where responses are kept. No directory is used unless its feature is. [V-5]
 func (p *Plan) planCaches(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
 	p.peerCache = cacheSettings{off: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}

@@ -27,7 +27,7 @@ type response struct {
 	delegate               *x509.Certificate // the signer; nil if that is the issuer
 }
 
-// window says when a response is valid.
+// window defines when a response is valid.
 type window struct {
 	skew time.Duration // tolerance at both ends
 	ttl  time.Duration // lifetime of a response without a next update
@@ -35,15 +35,15 @@ type window struct {
 
 // verify parses a response and checks everything but its times. [V-3]
 func (c issued) verify(raw []byte) (*response, error) {
-	// Given the issuer, the library would accept any certificate of that issuer as the
-	// signer, and reject an intermediate that encloses its own certificate.
+	// Given the issuer, x/crypto/ocsp would accept any certificate of that issuer as the signer, and reject an
+	// intermediate that encloses its own certificate.
 	parsed, err := ocsp.ParseResponseForCert(raw, c.cert, nil)
 	if err != nil {
 		return nil, err
 	}
 	r := &response{raw: raw, status: parsed.Status, thisUpdate: parsed.ThisUpdate, nextUpdate: parsed.NextUpdate}
 	if err := parsed.CheckSignatureFrom(c.issuer); err != nil {
-		r.delegate = parsed.Certificate // the library has checked that it made the signature
+		r.delegate = parsed.Certificate // x/crypto/ocsp has checked that it made the signature
 		switch {
 		case r.delegate == nil:
 			return nil, fmt.Errorf("bad OCSP signature: %w", err)
@@ -73,8 +73,8 @@ type responseIDs struct {
 	}
 }
 
-// checkIssuerHashes checks that a response names the certificate's issuer. The library
-// compares serial numbers only, and one signing key may serve several authorities.
+// checkIssuerHashes checks that a response names the certificate's issuer. x/crypto/ocsp compares serial
+// numbers only, and one signing key may serve several authorities.
 func (c issued) checkIssuerHashes(parsed *ocsp.Response) error {
 	der, err := ocsp.CreateRequest(c.cert, c.issuer, &ocsp.RequestOptions{Hash: parsed.IssuerHash})
 	if err != nil {
@@ -93,7 +93,7 @@ func (c issued) checkIssuerHashes(parsed *ocsp.Response) error {
 			if bytes.Equal(id.NameHash, want.IssuerNameHash) && bytes.Equal(id.KeyHash, want.IssuerKeyHash) {
 				return nil
 			}
-			break // the library has taken the first one
+			break // x/crypto/ocsp has taken the first one
 		}
 	}
 	return errors.New("the OCSP response is about a certificate of another issuer")

@@ -14,15 +14,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Group is a set of running goroutines: errgroups, one after the other, with
-// names for their members. The zero Group is ready. All methods may be called by
-// any goroutine.
+// Group is a set of running goroutines: a succession of errgroups whose goroutines have names. The zero Group
+// is ready. All methods may be called by any goroutine.
 //
 // It does not stop anything: whoever calls Go arranges how fn ends.
 type Group struct {
 	// Guarded by mu.
 	mu      sync.Mutex
-	members *errgroup.Group // those that run; another one after they have ended
+	members *errgroup.Group // the running goroutines; replaced when all have ended
 	running int
 	names   map[string]*int // how many run under each name
 }
@@ -30,9 +29,8 @@ type Group struct {
 // Go runs fn in a goroutine of its own. The name says which loop it is
 // ("accept client", "stream"), not which instance: names are kept for good.
 //
-// It may be called while another goroutine waits, as an accept loop does that
-// races with the shutdown. An errgroup may grow then too, but not from nothing:
-// so the first of a new set begins a new one.
+// It may be called while another goroutine waits, as an accept loop does that races with the shutdown. An
+// errgroup allows that only while it is not empty, so a new errgroup is started whenever nothing is running.
 func (g *Group) Go(name string, fn func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -56,7 +54,7 @@ func (g *Group) Go(name string, fn func()) {
 	})
 }
 
-// done counts a goroutine out, before its errgroup does.
+// done removes a goroutine from the counts, before its errgroup sees it end.
 func (g *Group) done(count *int) {
 	g.mu.Lock()
 	*count--
@@ -68,11 +66,11 @@ func (g *Group) done(count *int) {
 // for too.
 func (g *Group) Wait() {
 	for members := g.present(); members != nil; members = g.present() {
-		_ = members.Wait() // they give no errors
+		_ = members.Wait() // they return no errors
 	}
 }
 
-// present returns those that run, nil for nobody.
+// present returns the errgroup of the running goroutines, nil if there are none.
 func (g *Group) present() *errgroup.Group {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -82,8 +80,8 @@ func (g *Group) present() *errgroup.Group {
 	return g.members
 }
 
-// Running lists what has not ended, sorted by name, as "stream" or
-// "read x 3": the words of a message about a leak.
+// Running lists the goroutines that have not ended, sorted by name, as "stream" or "read x 3", for a message
+// about a leak.
 func (g *Group) Running() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

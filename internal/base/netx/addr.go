@@ -109,8 +109,8 @@ func Public(host, advertise string, port int) (string, int) {
 	return host, port
 }
 
-// AllLocal lists all addresses of the machine, loopback included, for a
-// wildcard host; any other host alone. The ports file wants it. [C-13]
+// AllLocal lists all addresses of the machine, loopback included, for a wildcard host; any other host alone.
+// The ports file needs that. [C-13]
 func AllLocal(host string) []string {
 	if !Wildcard(host) {
 		return []string{host}
@@ -122,8 +122,8 @@ func AllLocal(host string) []string {
 	return pick(host, addrs, true)
 }
 
-// pick chooses from the machine's addresses, of both families: a Go listener
-// on either wildcard answers on both, and the reference lists both.
+// pick chooses from the machine's addresses, of both families: a Go listener on either wildcard accepts both,
+// and nats-server lists both.
 func pick(host string, addrs []net.Addr, loopback bool) []string {
 	var reachable, local []netip.Addr
 	for _, a := range addrs {

@@ -25,8 +25,8 @@ type listener struct {
 	closing atomic.Bool
 }
 
-// Accept implements net.Listener. Between shutdown and close the system answers EINVAL,
-// which callers would log as a failure.
+// Accept implements net.Listener. Between shutdown and close the system returns EINVAL, which callers would
+// log as a failure.
 func (l *listener) Accept() (net.Conn, error) {
 	nc, err := l.TCPListener.Accept()
 	if err != nil && l.closing.Load() {

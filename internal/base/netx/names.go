@@ -29,14 +29,14 @@ type Dialer struct {
 	last  string   // that was dialed
 	own   []string // that have led to this server itself
 
-	// Behind an address there may be a balancer, which leads to another server the next time.
-	again time.Time     // when it is worth a try, if there are only own addresses
-	wait  time.Duration // before that
+	// An address may belong to a load balancer, which leads to another server the next time.
+	again time.Time     // when to retry if all addresses are this server's own
+	wait  time.Duration // the delay before that retry
 }
 
 const (
 	ownPause    = 2 * time.Second
-	maxOwnPause = time.Hour // servers that start later try anew
+	maxOwnPause = time.Hour // servers that start later dial on their own
 )
 
 // ErrOwn is the error for a name whose addresses all lead to this server.
