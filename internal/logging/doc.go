@@ -6,16 +6,15 @@
 // reload may switch them while other goroutines log. [C-18]
 package logging
 
-// Logger is where lines go. It is the interface that embedding programs
-// implement; a format may come without values and is then a text as it is.
-// All methods may be called by any goroutine.
+// Logger is where lines go. It is the interface that embedding programs implement; a format without arguments
+// is literal text. All methods may be called by any goroutine.
 type Logger interface {
 	// Noticef logs what an operator wants to know.
 	Noticef(format string, v ...any)
 	// Warnf logs what works but should be looked at.
 	Warnf(format string, v ...any)
-	// Fatalf logs why the server cannot go on. It returns: the main function
-	// decides whether the process ends.
+	// Fatalf logs why the server cannot continue. It returns: the main function decides whether the process
+	// ends.
 	Fatalf(format string, v ...any)
 	// Errorf logs what did not work.
 	Errorf(format string, v ...any)

@@ -21,8 +21,7 @@ const backupLayout = "2006.01.02.15.04.05.000000000"
 // FileOptions are how a log file is written.
 type FileOptions struct {
 	Format
-	// SizeLimit in bytes is when a file is rotated; zero never.
-	// (logfile_size_limit)
+	// SizeLimit is the size in bytes at which a file is rotated; zero means never. (logfile_size_limit)
 	SizeLimit int64
 	// MaxFiles is how many log files there may be, the current one
 	// included; older ones are removed. Zero keeps all. (logfile_max_num)
@@ -129,7 +128,7 @@ func (s *fileStream) rotate() {
 	err := s.moveTo(backup)
 	if err == nil {
 		if err = s.open(); err == nil {
-			// The notice ends \r\n, as the reference's does. [C-14]
+			// The notice ends in \r\n, as nats-server's does. [C-14]
 			s.notice(levelInfo, "Rotated log, backup saved as %q\r", backup)
 			if err := closeFile(old); err != nil {
 				s.notice(levelError, "%v\r", err)
@@ -137,15 +136,15 @@ func (s *fileStream) rotate() {
 			s.removeOld()
 			return
 		}
-		// Nobody else knows the new name: take it back if possible.
+		// Nobody else knows the new name: undo the rename if possible.
 		err = errors.Join(err, os.Rename(backup, s.name))
 	}
 	s.limit = s.size + s.opts.SizeLimit
 	s.notice(levelError, "Unable to rotate log file: %v\r", err)
 }
 
-// moveTo renames the current file. What has its name by now may be another one,
-// which somebody has put there after moving the log away.
+// moveTo renames the current file. The name may by now belong to another file, which somebody put there after
+// moving the log away.
 func (s *fileStream) moveTo(backup string) error {
 	current, err := s.file.Stat()
 	if err != nil {

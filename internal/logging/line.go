@@ -19,8 +19,7 @@ const (
 	levelTrace
 )
 
-// labels are the levels as they are written; colours their terminal codes, as
-// the reference's.
+// labels are the levels as they are written; colours their terminal codes, as in nats-server.
 var (
 	labels  = [...]string{"INF", "DBG", "WRN", "ERR", "FTL", "TRC"}
 	colours = [...]string{"32", "36", "0;93", "31", "31", "33"}

@@ -2,8 +2,8 @@ package logging
 
 import "sync/atomic"
 
-// Log passes lines on to a Logger that can be exchanged, and keeps the debug
-// and trace switches. The zero value drops everything. It is itself a Logger.
+// Log passes lines on to a Logger that can be replaced, and keeps the debug and trace switches. The zero value
+// drops everything. It is itself a Logger.
 type Log struct {
 	to    atomic.Pointer[Logger]
 	debug atomic.Bool
@@ -18,8 +18,8 @@ func New(l Logger) *Log {
 	return log
 }
 
-// SetLogger exchanges where lines go from now on; nil drops them. The Logger
-// before stays open: a line may still be on its way to it.
+// SetLogger replaces the Logger; nil drops all lines. The previous Logger stays open: a line may still be on
+// its way to it.
 func (l *Log) SetLogger(to Logger) {
 	if to == nil {
 		l.to.Store(nil)
@@ -42,8 +42,7 @@ func (l *Log) SetLevels(debug, trace bool) {
 	l.trace.Store(trace)
 }
 
-// Debug reports whether debug lines are written. Ask before making values that
-// cost something.
+// Debug reports whether debug lines are written. Check it before computing expensive arguments.
 func (l *Log) Debug() bool { return l.debug.Load() }
 
 // Trace reports whether trace lines are written.

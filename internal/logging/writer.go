@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Writer is a Logger that writes each line to a stream with one Write. What
-// the stream does not take is lost: there is nowhere to say so.
+// Writer is a Logger that writes each line to a stream with one Write. Lines that cannot be written are lost:
+// there is nowhere to report the error.
 type Writer struct {
 	// Immutable after construction.
 	format Format

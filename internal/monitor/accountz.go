@@ -141,8 +141,7 @@ func (m *Monitor) Accstatz(names []string, unused bool) *Accstatz {
 	return z
 }
 
-// StatOf returns the figures of an account. Seen from the account, what its
-// clients published was received by the server.
+// StatOf returns the figures of an account. What its clients published was received by the server.
 func StatOf(acc *core.Account) *AccountStat {
 	conns, leafs := acc.ConnCount()
 	st := &AccountStat{

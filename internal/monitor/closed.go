@@ -21,7 +21,7 @@ type closedList struct {
 
 func newClosedList() *closedList { return new(closedList) }
 
-// add puts a connection in the list, which keeps most of them; the oldest goes.
+// add adds a connection to the list, which holds at most most entries, and drops the oldest if it is full.
 func (l *closedList) add(c *connEntry, reason protocol.CloseReason, most int) {
 	now := time.Now()
 	c.Stop, c.Reason = &now, reason.String()

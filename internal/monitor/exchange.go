@@ -38,8 +38,8 @@ func latencyInfo(l *core.Latency) *LatencyInfo {
 	return &LatencyInfo{Sampling: l.Sampling, Results: l.Subject}
 }
 
-// ImportInfo is one import of an account. A stream is under its own subject, with
-// the local one beside it; a service under the local one, with where it leads to.
+// ImportInfo is one import of an account. A stream import is listed under the exporter's subject, with the
+// local subject beside it; a service import under the local subject, with its destination.
 type ImportInfo struct {
 	Subject      string       `json:"subject"`
 	Account      string       `json:"account"`

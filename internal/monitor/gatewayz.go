@@ -19,9 +19,9 @@ type GatewayLink struct {
 	ServerID   string // of the other server, by which it introduces itself
 	Conn       *core.Conn
 	Configured bool
-	// Accounts lists what the other cluster wants, or was told.
+	// Accounts lists the interest received from the other cluster, or sent to it.
 	Accounts func() []*AccountGatewayz
-	// Held calls f for each thing that the other cluster wants.
+	// Held calls f for each interest of the other cluster.
 	Held func(f func(account, subject, queue string))
 }
 
@@ -59,9 +59,8 @@ type AccountGatewayz struct {
 	SubsDetail []SubDetail `json:"subscriptions_list_detail,omitempty"`
 }
 
-// interestOnlyThreshold is the number of subjects without interest after which the
-// reference switches an account to interest-only mode. midge uses that mode from the
-// beginning.
+// interestOnlyThreshold is the number of subjects without interest after which nats-server switches an account
+// to interest-only mode. midge uses that mode from the beginning.
 const interestOnlyThreshold = 1000
 
 // RemoteGatewayz is one connection to another cluster.

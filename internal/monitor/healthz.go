@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// HealthStatus is the answer of /healthz. [M-5]
+// HealthStatus is the response of /healthz. [M-5]
 type HealthStatus struct {
 	Status     string         `json:"status"`
 	StatusCode int            `json:"status_code,omitempty"` // only where there is no HTTP status
@@ -17,7 +17,7 @@ type HealthStatus struct {
 	Notices []HealthzError `json:"notices,omitempty"`
 }
 
-// HealthzError is one problem, for answers with details.
+// HealthzError is one problem, for responses with details.
 type HealthzError struct {
 	Type     string `json:"type"`
 	Account  string `json:"account,omitempty"`
@@ -38,7 +38,7 @@ type HealthzOptions struct {
 	Details       bool   `json:"details,omitempty"`
 }
 
-// notAccepting is the problem of a server whose port for clients is closed, in the reference's words.
+// notAccepting is the problem of a server whose port for clients is closed, in nats-server's words.
 var notAccepting = HealthzError{Type: "CONNECTION", Error: "failed to be ready for connections after 1ms: server"}
 
 // Healthz reports whether the server serves, and the HTTP status for it.
@@ -51,7 +51,7 @@ func (m *Monitor) Healthz(o HealthzOptions) (*HealthStatus, int) {
 	case m.LameDuck != nil && m.LameDuck(): // load balancers must send no more clients here [C-16]
 		return unhealthy(o, http.StatusInternalServerError, "error", notAccepting)
 	case !m.Ready():
-		// Streams may have a reason. It is no reason to end the process.
+		// JetStream may be the reason, and that is no cause to restart the process.
 		if h, code := m.streamHealth(HealthzOptions{Details: o.Details}); code != http.StatusOK {
 			if o.JSEnabledOnly {
 				return &HealthStatus{Status: "ok"}, http.StatusOK
@@ -98,7 +98,7 @@ func (m *Monitor) streamHealth(o HealthzOptions) (*HealthStatus, int) {
 	return h, code
 }
 
-// unhealthy returns the answer for a problem: one text, or a list with details.
+// unhealthy returns the response for a problem: one text, or a list with details.
 func unhealthy(o HealthzOptions, code int, status string, e HealthzError) (*HealthStatus, int) {
 	if o.Details {
 		return &HealthStatus{Status: "error", Errors: []HealthzError{e}}, code

@@ -64,7 +64,7 @@ func (m *Monitor) Handler(base string) http.Handler {
 	})
 }
 
-// recoverRequest, when deferred, answers a request whose handler panics with an error.
+// recoverRequest, when deferred, sends an error response if the handler panics.
 func (m *Monitor) recoverRequest(w http.ResponseWriter, r *http.Request) {
 	value := recover()
 	if value == nil {
@@ -111,7 +111,7 @@ func (m *Monitor) healthzPage(q *query) (any, int, error) {
 	return h, code, nil
 }
 
-// writePage answers with a page.
+// writePage writes a page as the response.
 func (m *Monitor) writePage(w http.ResponseWriter, r *http.Request, p page, compact bool) {
 	body, code, err := p(&query{values: r.URL.Query()})
 	if err != nil {

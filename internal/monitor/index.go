@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// writeIndex answers the bare address with links to the pages.
+// writeIndex serves the root path: links to the pages.
 func (m *Monitor) writeIndex(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	i := m.Info()

@@ -86,11 +86,11 @@ func (d InterestDifference) String() string {
 	return fmt.Sprintf("%s: %s wants %q in account %s %d times, %s knows of %d", d.Type, d.Wants, d.Subject, d.Account, d.Told, d.Knows, d.Held)
 }
 
-// end is one end of a link: what a server says of its link to another one.
+// end is one end of a link: what a server reports about its link to another one.
 type end struct{ kind, server, peer string }
 
-// CompareInterest returns the differences between servers, in a stable order, and the
-// number of links that it has compared: those between two servers that have answered.
+// CompareInterest returns the differences between servers, in a stable order, and the number of links that it
+// has compared: those between two servers that have responded.
 func CompareInterest(servers []*Interestz) (all []InterestDifference, compared int) {
 	told, held := make(map[end]InterestSet), make(map[end]InterestSet)
 	answered := make(map[string]bool)

@@ -12,7 +12,7 @@ import (
 type Streams interface {
 	// Varz is what the general page shows.
 	Varz() api.Varz
-	// Jsz is the page of JetStream, but for what all pages have.
+	// Jsz returns the JetStream page, without the fields that all pages share.
 	Jsz(o api.JszOptions) *api.Jsz
 	// Health lists the problems of all streams, or of the account, stream or consumer
 	// named.

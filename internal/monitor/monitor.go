@@ -30,7 +30,7 @@ type Source struct {
 	Token func(account string) string
 	// HTTPPort is the port that the endpoint listens on, 0 for none.
 	HTTPPort func() int
-	// Routes are this server's routes, Cluster what it is in: nil for none.
+	// Routes returns this server's routes and Cluster describes its cluster; nil for none.
 	Routes  func() []*RouteInfo
 	Cluster func() *ClusterState
 	// OCSPCache describes the cache of ocsp_peer: nil for none.
@@ -44,7 +44,8 @@ type Source struct {
 	Interest func() []LinkInterest
 	// Streams describes streams: nil without JetStream.
 	Streams func() Streams
-	// Groups are those of this server's streams with several copies, and of their list; nil without any.
+	// Groups returns this server's Raft groups: those of replicated streams and the meta group; nil without
+	// any.
 	Groups func() Groups
 	// WebSocket describes the listener for WebSocket clients; nil without one.
 	WebSocket func() WebsocketOptsVarz

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// residentBytes returns the memory that the process holds, as the system counts it;
-// where it does not tell, what the runtime has obtained.
+// residentBytes returns the memory that the process holds, as the system counts it; where the system does not
+// report that, what the Go runtime has obtained.
 func residentBytes() int64 {
 	if text, err := os.ReadFile("/proc/self/statm"); err == nil {
 		if f := bytes.Fields(text); len(f) > 1 {

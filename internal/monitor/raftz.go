@@ -9,7 +9,7 @@ import (
 
 // Groups are the Raft groups of replicated streams.
 type Groups interface {
-	// Raftz describes those of this server.
+	// Raftz describes this server's groups.
 	Raftz(o api.RaftzOptions) api.Raftz
 	// Rescue makes this server continue alone in a group that has lost its majority for good.
 	Rescue(q api.RescueRequest) error

@@ -11,12 +11,12 @@ type shortlist struct {
 	compare func(a, b *connEntry) int
 	most    int
 	list    []*connEntry
-	sorted  bool // list has its length and order, so its last one is the limit
+	sorted  bool // list is full and sorted, so its last entry is the cutoff
 	total   int  // connections added
 }
 
 func newShortlist(most int, compare func(a, b *connEntry) int) *shortlist {
-	if most < 0 { // a sum that was too large
+	if most < 0 { // the sum overflowed
 		most = math.MaxInt
 	}
 	return &shortlist{compare: compare, most: most}

@@ -14,7 +14,7 @@ type Snapshot struct {
 	Jsz      *api.Jsz  // with accounts, streams and consumers
 	Health   *HealthStatus
 
-	HealthStatus int // of the answer in HTTP
+	HealthStatus int // the HTTP status of the response
 }
 
 // SnapshotPages are the pages that a snapshot is made of.

@@ -42,7 +42,7 @@ func runsServer(dir, name string, isTool func(string) bool) bool {
 	}
 	args := bytes.Split(bytes.TrimSuffix(cmdline, []byte{0}), []byte{0})
 	exe, err := os.Readlink(filepath.Join(dir, "exe"))
-	if err != nil { // someone else's process: all there is to see is its own word
+	if err != nil { // another user's process: only its command line is readable
 		exe = string(args[0])
 	}
 	// The file of a running server may have been replaced by an upgrade.

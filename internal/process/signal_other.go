@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// Nobody can send these here; they have numbers so that the rest is the same.
+// These signals do not exist on this system; they are defined so that the shared code compiles.
 const (
 	Reopen   = syscall.Signal(0x1e)
 	LameDuck = syscall.Signal(0x1f)

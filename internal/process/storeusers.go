@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// StoreUsers returns the nats-servers below proc (/proc) that store their streams in a folder,
-// according to their command lines and configurations: an idle one has no files open. unknown
-// are those whose folder this process has no permission to see.
+// StoreUsers returns the nats-servers below proc (/proc) that store their streams in a directory, according to
+// their command lines and configurations: an idle one has no files open. unknown are those whose directory
+// this process has no permission to see.
 func StoreUsers(proc, dir string) (users, unknown []string) {
 	processes, err := os.ReadDir(proc)
 	if err != nil {
@@ -53,8 +53,8 @@ func sameFile(a, b string) bool {
 type natsServer struct {
 	dir  string // of the process, below /proc
 	args []string
-	// How its root and working directory are reached: "" for another user's, whose root is
-	// taken to be that of this process.
+	// The paths to its root and working directory. They are "" for another user's process, whose root is
+	// assumed to be ours.
 	root, cwd string
 }
 
@@ -72,8 +72,8 @@ func (s *natsServer) read() bool {
 	return strings.Contains(filepath.Base(exe), "nats-server")
 }
 
-// store returns the folder with the server's streams as this process reaches it, also in
-// another container, and "" if it keeps none.
+// store returns the directory with the server's streams as this process reaches it, also in another container,
+// and "" if it keeps none.
 func (s *natsServer) store() (string, error) {
 	if _, err := os.Stat(filepath.Join(s.dir, "root")); errors.Is(err, fs.ErrNotExist) {
 		return "", nil // it has ended
@@ -138,7 +138,7 @@ func (s *natsServer) flag(names ...string) string {
 
 // tempDir returns where the server keeps streams without a store_dir.
 func (s *natsServer) tempDir() string {
-	environment, _ := os.ReadFile(filepath.Join(s.dir, "environ")) // without it, the usual one
+	environment, _ := os.ReadFile(filepath.Join(s.dir, "environ")) // if it is unreadable, the default applies
 	for line := range strings.SplitSeq(string(environment), "\x00") {
 		if dir, ok := strings.CutPrefix(line, "TMPDIR="); ok && dir != "" {
 			return dir

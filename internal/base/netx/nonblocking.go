@@ -11,12 +11,10 @@ import (
 // goes to the connection below as it is.
 type readAhead interface{ WritesTo() net.Conn }
 
-// Raw returns the descriptor behind nc when bytes written to it are what the
-// other side reads: a TCP or unix socket itself. TLS, compression and
-// WebSocket connections have something in between, net.Pipe has no descriptor,
-// and some systems have no non-blocking write here; for all of them it tells
-// false. It looks at the concrete type, because a wrapper that embeds a
-// *net.TCPConn has its SyscallConn method too.
+// Raw returns the descriptor behind nc when bytes written to it are what the other side reads: a TCP or unix
+// socket itself. TLS, compression and WebSocket connections have a layer in between, net.Pipe has no
+// descriptor, and some systems have no non-blocking write here; for all of them it returns false. It looks at
+// the concrete type, because a wrapper that embeds a *net.TCPConn has its SyscallConn method too.
 func Raw(nc net.Conn) (syscall.RawConn, bool) {
 	if !canWrite {
 		return nil, false
@@ -37,14 +35,14 @@ func Raw(nc net.Conn) (syscall.RawConn, bool) {
 	return rc, err == nil
 }
 
-// TryWriter writes without ever waiting: what the socket takes at once. The next
-// write of any kind goes on where it ended.
+// TryWriter writes what the socket accepts at once, and never blocks. The next write of any kind must continue
+// where it ended.
 type TryWriter interface {
 	TryWrite(buf []byte) (n int, err error)
 }
 
-// Try returns the way to write to nc without waiting: its own, or that of the
-// socket that it is. Nil if there is none.
+// Try returns a TryWriter for nc: nc itself if it is one, or one for its socket. It returns nil if neither is
+// possible.
 func Try(nc net.Conn) TryWriter {
 	if w, ok := nc.(TryWriter); ok {
 		return w
@@ -62,13 +60,13 @@ type NonBlocking struct {
 	rc  syscall.RawConn
 	try func(fd uintptr) // made once, so that a write allocates nothing
 
-	// The write in hand.
+	// The write in progress.
 	buf []byte
 	n   int
 	err error
 }
 
-// NewNonBlocking prepares writes to what Raw gave.
+// NewNonBlocking returns a writer for a descriptor from Raw.
 func NewNonBlocking(rc syscall.RawConn) *NonBlocking {
 	w := &NonBlocking{rc: rc}
 	w.try = func(fd uintptr) { w.n, w.err = write(fd, w.buf) }

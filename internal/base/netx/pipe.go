@@ -11,8 +11,8 @@ import (
 // pipeBytes is how much each direction of a pipe holds.
 const pipeBytes = 64 << 10
 
-// Pipe returns the two ends of a connection in memory. Unlike those of net.Pipe they hold
-// some bytes, as sockets do: one may say why it closes while the other one still writes.
+// Pipe returns the two ends of a connection in memory. Unlike those of net.Pipe they are buffered, as sockets
+// are: one end can send an error before closing while the other is still writing.
 func Pipe() (a, b net.Conn) {
 	there, back := newStream(), newStream()
 	return &pipeEnd{in: back, out: there}, &pipeEnd{in: there, out: back}
@@ -65,7 +65,7 @@ type stream struct {
 
 // deadline is the time limit of reads or writes.
 type deadline struct {
-	at    time.Time // zero for ever
+	at    time.Time // zero for no deadline
 	timer *time.Timer
 }
 

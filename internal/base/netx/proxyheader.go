@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// The beginnings of the two versions of a PROXY protocol header. [V-20]
+// The signatures of the two versions of a PROXY protocol header. [V-20]
 const (
 	proxyV1 = "PROXY "
 	proxyV2 = "\r\n\r\n\x00\r\nQUIT\n"
@@ -22,7 +22,7 @@ const (
 	maxProxyV2 = 4096 // load balancers send a few hundred with all their extensions
 )
 
-// The bytes behind the signature of version 2.
+// The bytes after the signature of version 2.
 const (
 	proxyLocal   = 0x20 // version and command
 	proxyRelayed = 0x21
@@ -83,7 +83,7 @@ func proxyAddress(family, host, port string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), hostErr == nil && portErr == nil && fits
 }
 
-// parseProxyV2 parses the binary form. It skips the extensions behind the addresses.
+// parseProxyV2 parses the binary form. It skips the extensions after the addresses.
 func parseProxyV2(b []byte) (source netip.AddrPort, n int, err error) {
 	const fixed = len(proxyV2) + 4 // with command, family and length
 	if len(b) < fixed {

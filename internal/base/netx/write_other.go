@@ -4,7 +4,7 @@ package netx
 
 import "errors"
 
-// canWrite reports whether write works here: Raw says no for every connection.
+// canWrite reports whether write works here: Raw returns false for every connection.
 const canWrite = false
 
 // write is never called.

@@ -8,8 +8,8 @@ type Deque[T any] struct {
 	head int // the first value; those before it are zero
 }
 
-// Push puts a value at the end. The room of taken ones is used again when it
-// is half of the list: a slow consumer's queue may never run empty.
+// Push appends a value. The space of popped values is reused once it is half of the slice, because a slow
+// consumer's queue may never become empty.
 func (q *Deque[T]) Push(v T) {
 	if q.head > 0 && len(q.list) == cap(q.list) && q.head >= len(q.list)/2 {
 		n := copy(q.list, q.list[q.head:])

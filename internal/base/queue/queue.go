@@ -1,7 +1,6 @@
-// Package queue hands values from many goroutines to one, in order and in
-// batches: what arrived meanwhile is taken together, so a busy consumer pays
-// for one lock and one wake-up per batch, not per value. A [Deque] is for those
-// who have a lock of their own.
+// Package queue passes values from many goroutines to one, in order and in batches: what arrived meanwhile is
+// taken together, so a busy consumer pays for one lock and one wake-up per batch, not per value. A [Deque] is
+// for callers that have a lock of their own.
 package queue
 
 import "sync"
@@ -65,8 +64,8 @@ func (q *Queue[T]) Signal() {
 	}
 }
 
-// signalLocked signals once for a batch: the consumer takes the other values along. Within the
-// lock, so never after Close.
+// signalLocked signals once per batch, since the consumer pops all values together. It runs under the lock,
+// and so never after Close.
 func (q *Queue[T]) signalLocked() {
 	if q.told {
 		return
@@ -109,22 +108,21 @@ func (q *Queue[T]) PopQuiet(into []T) (items []T, ok bool) {
 	return q.popLocked(into), true
 }
 
-// Ready receives a signal when there is something to pop after the queue was
-// empty. A signal may be stale. After Close the channel is closed, behind the
-// last signal.
+// Ready receives a signal when there is something to pop after the queue was empty. A signal may be stale.
+// After Close the channel is closed, after the last signal.
 func (q *Queue[T]) Ready() <-chan struct{} {
 	return q.ready
 }
 
-// Len returns how many values wait.
+// Len returns the number of queued values.
 func (q *Queue[T]) Len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.items)
 }
 
-// Close makes Push refuse from now on and closes Ready. What waits can still
-// be popped. A second Close does nothing.
+// Close makes Push refuse from now on and closes Ready. Queued values can still be popped. A second Close does
+// nothing.
 func (q *Queue[T]) Close() {
 	q.mu.Lock()
 	if !q.closed {

@@ -93,7 +93,7 @@ type candidate struct{ key, keyEnd, value, limit int }
 // brackets takes no quadratic time.
 const maxValue = 16 << 10
 
-// secretCandidates returns the words that something follows.
+// secretCandidates returns the words that are followed by a value.
 func secretCandidates(text string) (list []candidate) {
 	for _, m := range keyPattern().FindAllStringSubmatchIndex(text, -1) {
 		if !strings.ContainsAny(text[m[2]:m[3]], "$.") && m[1] < len(text) && !strings.ContainsRune(",;}]\n", rune(text[m[1]])) {

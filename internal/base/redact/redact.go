@@ -1,6 +1,6 @@
-// Package redact takes secrets out of texts that others may read: errors, logs and quoted lines of
-// a configuration. It knows secrets by their form or by their option's name, so code that holds a
-// password must still not print it.
+// Package redact removes secrets from texts that others may read: errors, logs and quoted lines of a
+// configuration. It knows secrets by their form or by their option's name, so code that holds a password must
+// still not print it.
 package redact
 
 import (

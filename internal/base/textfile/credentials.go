@@ -5,11 +5,9 @@ import (
 	"path/filepath"
 )
 
-// open opens a file for reading. systemd hands a service that is no root the files
-// that only root may read, as credentials in $CREDENTIALS_DIRECTORY: one of them is
-// taken where the file itself cannot be opened. It has the file's name or, if the
-// unit loads a whole folder, that of the folder before it: keys_server.pem.
-// [systemd.exec(5): LoadCredential]
+// open opens a file for reading. If that fails, it tries the credentials in $CREDENTIALS_DIRECTORY, by which
+// systemd gives root-only files to an unprivileged service. A credential has the file's name, prefixed with
+// the directory's name if the unit loads a whole directory: keys_server.pem. [systemd.exec(5): LoadCredential]
 func open(name string) (*os.File, error) {
 	f, err := os.Open(name)
 	dir := os.Getenv("CREDENTIALS_DIRECTORY")

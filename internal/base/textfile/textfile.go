@@ -1,6 +1,6 @@
-// Package textfile reads text as people, editors and shells save it: with a
-// byte-order mark, or in UTF-16 as Windows does. What is in another encoding is
-// refused with its place, since nobody can tell what its letters were meant to be.
+// Package textfile reads text as people, editors and shells save it: with a byte-order mark, or in UTF-16 as
+// Windows does. Text in any other encoding is refused, with the position of the first bad byte, since its
+// characters cannot be guessed.
 package textfile
 
 import (
@@ -34,7 +34,7 @@ var (
 	errUTF16 = errors.New("the file was saved as UTF-16 and is cut off or damaged; save it as UTF-8")
 )
 
-// The marks with which files begin.
+// Byte-order marks.
 var (
 	markUTF8    = []byte{0xEF, 0xBB, 0xBF}
 	markUTF16LE = []byte{0xFF, 0xFE}
@@ -43,13 +43,12 @@ var (
 	markUTF32BE = []byte{0, 0, 0xFE, 0xFF}
 )
 
-// maxArmored is the most that a file of certificates, keys or tokens may hold: a
-// bundle of all authorities that browsers trust has 300 kB.
+// maxArmored bounds the size of a file of certificates, keys or tokens: a bundle of all authorities that
+// browsers trust has 300 kB.
 const maxArmored = 64 << 20
 
-// ReadArmored returns what a file of certificates, keys or tokens holds, for the
-// decoders of those. They look for ASCII between lines of dashes, so comments beside
-// it may be in any encoding.
+// ReadArmored returns the content of a file of certificates, keys or tokens, for a PEM or credentials decoder.
+// Decoders look for ASCII between lines of dashes, so comments outside those lines may be in any encoding.
 func ReadArmored(name string) ([]byte, error) {
 	raw, err := readAll(name, maxArmored)
 	if err != nil {
@@ -59,7 +58,7 @@ func ReadArmored(name string) ([]byte, error) {
 	if decoded, err := Decode(raw); err == nil {
 		text = []byte(decoded)
 	}
-	if !bytes.Contains(text, []byte("\n")) { // the line ends of very old computers
+	if !bytes.Contains(text, []byte("\n")) { // bare CR line endings
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
 	return text, nil
@@ -119,7 +118,7 @@ func Decode(raw []byte) (string, error) {
 		return decodeUTF16(raw[2:], binary.LittleEndian)
 	case bytes.HasPrefix(raw, markUTF16BE):
 		return decodeUTF16(raw[2:], binary.BigEndian)
-	case len(raw) > 3 && raw[0] != 0 && raw[1] == 0 && raw[3] == 0: // no mark, but no text begins so
+	case len(raw) > 3 && raw[0] != 0 && raw[1] == 0 && raw[3] == 0: // no byte-order mark, but no UTF-8 text begins like this
 		return decodeUTF16(raw, binary.LittleEndian)
 	case len(raw) > 3 && raw[0] == 0 && raw[1] != 0 && raw[2] == 0:
 		return decodeUTF16(raw, binary.BigEndian)
@@ -155,7 +154,7 @@ func decodeUTF16(raw []byte, order binary.ByteOrder) (string, error) {
 	return string(text), nil
 }
 
-// locate returns the place of the first byte that is no UTF-8.
+// locate returns the position of the first byte that is not valid UTF-8.
 func locate(raw []byte) error {
 	e := &EncodingError{Line: 1, Column: 1}
 	for i := 0; i < len(raw); {

@@ -1,5 +1,4 @@
-// Package token makes parts of subjects that others cannot guess or that stand for a name,
-// in letters and digits.
+// Package token makes alphanumeric subject tokens: random ones that others cannot guess, and digests of names.
 package token
 
 // Hot path.
@@ -10,19 +9,18 @@ import (
 	"math/rand/v2"
 )
 
-// Token is one part of a made-up reply subject: a number, written in digits that
-// are letters as well.
+// Token is one token of a generated reply subject: a number, written in base 62.
 type Token uint64
 
 const (
 	digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	// Bytes is the length of a token in a subject.
 	Bytes = 6
-	// half is how many there are of half a token.
+	// half is the number of values that half a token can have.
 	half = 62 * 62 * 62
 )
 
-// values are those of the digits, plus one.
+// values maps each digit to its value plus one.
 var values = func() (v [256]uint8) {
 	for i, c := range []byte(digits) {
 		v[c] = uint8(i + 1)
@@ -30,18 +28,18 @@ var values = func() (v [256]uint8) {
 	return v
 }()
 
-// New makes a token for a place in a table of a size, which is a power of
-// two. The rest of it is random. It is never 0.
+// New returns a token that encodes an index into a table, whose size is a power of two. Its other bits are
+// random. It is never 0.
 func New(place, size int) Token {
 	of := uint64(half*half)>>bits.TrailingZeros64(uint64(size)) - 1
 	random, _ := bits.Mul64(rand.Uint64(), of)
 	return Token(uint64(place) + uint64(size)*(random+1))
 }
 
-// Place returns where the token belongs in a table of a size.
+// Place returns the token's index in a table of the given size.
 func (t Token) Place(size int) int { return int(t) & (size - 1) }
 
-// Read reads a token; 0 stands for anything else.
+// Read parses a token. It returns 0 for invalid input.
 func Read(b []byte) (t Token) {
 	if len(b) != Bytes {
 		return 0
@@ -56,8 +54,8 @@ func Read(b []byte) (t Token) {
 	return t
 }
 
-// Append writes the token. Its halves are written side by side: each digit has to
-// wait for the one behind it.
+// Append appends the token. It converts the two halves in an interleaved way, because each digit depends on
+// the division for the previous one.
 func (t Token) Append(dst []byte) []byte {
 	const n = uint32(len(digits))
 	a, b := uint32(t/half), uint32(t%half)

@@ -1,6 +1,5 @@
-// Package lint is a test of the repository: package boundaries, comments,
-// rules of the house that a compiler does not know, and the requirement marks
-// of comments. It has no code of its own; run it with
+// Package lint is a test of the repository: package boundaries, comments, project rules that the compiler does
+// not check, and the requirement marks of comments. It has no code of its own; run it with
 //
 //	go test ./internal/dev/lint
 //

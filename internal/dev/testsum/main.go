@@ -43,7 +43,7 @@ const (
 	failed
 )
 
-// sum is what came of the tests.
+// sum collects the results of the tests.
 type sum struct {
 	out      io.Writer
 	outcomes map[string]outcome  // by package and test
@@ -99,7 +99,7 @@ func (s *sum) report(complete bool) bool {
 	return count[failed] == 0
 }
 
-// readAll takes the streams in files, standard input without any.
+// readAll reads the event streams in files, or standard input if there are none.
 func (s *sum) readAll(files []string) error {
 	if len(files) == 0 {
 		return s.read(os.Stdin)
@@ -118,8 +118,7 @@ func (s *sum) readAll(files []string) error {
 	return nil
 }
 
-// read takes one stream of events. Lines have no limit: what a test prints is
-// one.
+// read reads one stream of events. Lines may be of any length, since one holds whatever a test prints.
 func (s *sum) read(r io.Reader) error {
 	lines := bufio.NewReader(r)
 	for {

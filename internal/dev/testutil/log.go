@@ -11,7 +11,7 @@ import (
 // maxLines is the number of lines kept; older ones are dropped, since a fuzzer makes many.
 const maxLines = 10_000
 
-// Log keeps lines, each behind its level of three letters. The zero Log is ready.
+// Log records lines, each prefixed with its three-letter level. The zero Log is ready to use.
 type Log struct {
 	Also func(line string) // called with each line, if set before the first
 
@@ -32,22 +32,22 @@ func (l *Log) add(level, format string, v ...any) {
 	l.lines = append(l.lines, line)
 }
 
-// Noticef and its like keep a line.
+// Noticef records a notice.
 func (l *Log) Noticef(format string, v ...any) { l.add("INF", format, v...) }
 
-// Warnf keeps a warning.
+// Warnf records a warning.
 func (l *Log) Warnf(format string, v ...any) { l.add("WRN", format, v...) }
 
-// Errorf keeps an error.
+// Errorf records an error.
 func (l *Log) Errorf(format string, v ...any) { l.add("ERR", format, v...) }
 
-// Fatalf keeps what ends a server, and ends nothing.
+// Fatalf records a fatal error, and does not exit.
 func (l *Log) Fatalf(format string, v ...any) { l.add("FTL", format, v...) }
 
-// Debugf keeps a detail.
+// Debugf records a debug line.
 func (l *Log) Debugf(format string, v ...any) { l.add("DBG", format, v...) }
 
-// Tracef keeps a line of the protocol.
+// Tracef records a protocol line.
 func (l *Log) Tracef(format string, v ...any) { l.add("TRC", format, v...) }
 
 // Has reports whether some line contains a text.
@@ -57,7 +57,7 @@ func (l *Log) Has(text string) bool {
 	return slices.ContainsFunc(l.lines, func(s string) bool { return strings.Contains(s, text) })
 }
 
-// Lines returns a copy of what there is.
+// Lines returns a copy of the recorded lines.
 func (l *Log) Lines() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package explain says whether a message published to a subject would be
-// delivered, to whom, and if not which rule decides.
+// Package explain determines whether a message published to a subject would be delivered, to whom, and if not
+// which rule decides.
 //
 // It uses a configuration, and for a running server also its subscriptions. It
 // publishes nothing: it applies the same rules in the same order as a server, limits

@@ -41,7 +41,7 @@ const (
 	ByInterest   Rule = "no interest"
 )
 
-// Reasons that others have to give in the same words.
+// Reasons that other packages must report with the same text.
 const (
 	NobodySubscribes = "nobody subscribes to it"
 	MayNotReceive    = "its user may not receive this subject"
@@ -61,7 +61,7 @@ type Receiver struct {
 	Queue   string `json:"queue,omitempty"`
 	Who     string `json:"who"`
 	Refused string `json:"refused,omitempty"` // why it does not get it
-	At      string `json:"at,omitempty"`      // the place in the configuration that has it so
+	At      string `json:"at,omitempty"`      // the place in the configuration that causes this
 
 	User string `json:"-"` // of a client
 }
@@ -100,7 +100,7 @@ type World struct {
 	interest   Interest // nil: only the configuration is known
 }
 
-// user is somebody who may connect.
+// user is a configured user.
 type user struct {
 	name, account string
 	permissions   *conf.Permissions

@@ -89,7 +89,7 @@ func (k *walk) permitted(subj string) bool {
 	return true
 }
 
-// mayPublish reports whether a user, nil for anybody, may publish to a subject, answers aside.
+// mayPublish reports whether a user, nil for anybody, may publish to a subject, ignoring response permissions.
 func (u *user) mayPublish(subj string) bool {
 	if u == nil || u.permissions == nil || u.permissions.Publish == nil {
 		return true
@@ -190,7 +190,7 @@ func (k *walk) deliverIn(acc *conf.Account, subj string, by []*conf.Import) {
 	w := k.world
 	if w.interest != nil {
 		for _, r := range w.interest.Receivers(acc.Name, subj) {
-			if len(by) == 0 || r.Account == acc.Name { // imports of streams take no requests further
+			if len(by) == 0 || r.Account == acc.Name { // stream imports do not forward requests
 				w.nameRule(&r, subj)
 				k.answer.Receivers = append(k.answer.Receivers, r)
 			}
@@ -346,8 +346,8 @@ func (k *walk) setVerdict(acc *conf.Account) {
 	}
 }
 
-// missingImports finds what other accounts export of the subject that this one
-// could import and does not.
+// missingImports finds the exports of other accounts that cover the subject, and that this account could
+// import but does not.
 func (k *walk) missingImports(acc *conf.Account) (list []Step) {
 	subj := k.answer.Subject
 	for _, name := range slices.Sorted(maps.Keys(k.world.accounts)) {

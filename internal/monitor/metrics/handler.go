@@ -15,11 +15,10 @@ import (
 // possibly by several at a time. [M-1]
 type Source func() (*monitor.Snapshot, error)
 
-// Handler answers /metrics in the Prometheus text format with what source
-// shows, and with the Go runtime's own metrics (go_*, process_*). What cannot be
-// read is left out and counted in midge_scrape_failed. The collectors are made for
-// the first scrape: a server that nobody scrapes starts without them. figures are of
-// parts that have no page.
+// Handler serves /metrics in the Prometheus text format with what source shows, and with the Go runtime's own
+// metrics (go_*, process_*). What cannot be read is left out and counted in midge_scrape_failed. The
+// collectors are made for the first scrape: a server that nobody scrapes starts without them. figures supplies
+// the numbers of components that have no monitoring page.
 func Handler(source Source, figures ...func() []Figure) http.Handler {
 	first := sync.OnceValue(func() http.Handler {
 		registry := prometheus.NewRegistry()
@@ -39,10 +38,10 @@ type collector struct {
 	figures []func() []Figure
 }
 
-// Figure is one number that is on no page. What ends in _total only grows.
+// Figure is a number that appears on no monitoring page. One whose name ends in _total is a counter.
 type Figure struct {
 	Name   string
-	Result string // label of what became of the things counted, empty for none
+	Result string // label for the outcome of what is counted, empty for none
 	Value  int64
 }
 

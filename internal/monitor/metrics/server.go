@@ -115,8 +115,8 @@ func (s *sink) accstatz(z *monitor.Accstatz) {
 	}
 }
 
-// healthz shows 1 for a healthy server, and the word it answers. It reports whether the page
-// says anything of the server's health, which one that is not ready does not.
+// healthz sends 1 for a healthy server, and the status text. It reports whether the page contains a health
+// status, which it does not while the server is not ready.
 func (s *sink) healthz(h *monitor.HealthStatus, status int) bool {
 	if status != http.StatusOK && status != http.StatusServiceUnavailable {
 		return false

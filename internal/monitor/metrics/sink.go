@@ -24,7 +24,7 @@ func (s *sink) gauge(name string, value float64, labels ...label) {
 	s.metric(prometheus.GaugeValue, name, value, labels...)
 }
 
-// figure sends one that is on no page.
+// figure sends a Figure.
 func (s *sink) figure(f Figure) {
 	kind, labels := prometheus.GaugeValue, []label(nil)
 	if strings.HasSuffix(f.Name, "_total") {

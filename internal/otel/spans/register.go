@@ -20,8 +20,8 @@ type IDs struct {
 	Stream func(event int) trace.SpanID
 }
 
-// memory is how long ids and notes are kept. Trace messages of one message arrive
-// within a second of each other. [O-20]
+// memory is how long ids and notes are kept. Trace messages of one message arrive within a second of each
+// other. [O-20]
 const memory = time.Minute
 
 // maxRemembered bounds the ids, and the notes, of one generation. Beyond it the older
@@ -65,7 +65,7 @@ type noteKey struct {
 	server trace.SpanID // see shortName
 }
 
-// shortName returns a hash of a server's name, which a stranger can make as long as a message.
+// shortName returns a hash of a server's name, which an attacker can make as long as a message.
 func shortName(name string) trace.SpanID { return hash([]string{name}) }
 
 func newGeneration() generation {

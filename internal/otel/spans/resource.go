@@ -14,8 +14,7 @@ import (
 // schemaURL is the version of the semantic conventions that spans follow. [O-29]
 const schemaURL = "https://opentelemetry.io/schemas/1.44.0"
 
-// maxResources bounds the servers that are remembered: strangers can invent any
-// number of them.
+// maxResources bounds the servers that are remembered: attackers can invent any number of them.
 const maxResources = 1024
 
 // serverKey is the part of a server's information that its resource depends on.

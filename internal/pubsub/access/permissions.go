@@ -124,7 +124,7 @@ func (p *Permissions) MayPublish(subj []byte) bool {
 // MayRespond reports whether the rules allow responses to the reply subjects of messages.
 func (p *Permissions) MayRespond() bool { return p != nil && p.responses != nil }
 
-// Responses returns how a message may be answered, nil if MayRespond is false.
+// Responses returns the limits on responses to a message, nil if MayRespond is false.
 func (p *Permissions) Responses() *Responses {
 	if p == nil {
 		return nil

@@ -15,7 +15,7 @@ type allowedReply struct {
 	expires time.Time // zero for never
 }
 
-// maxReplies is the number of permissions from which on expired ones are removed.
+// maxReplies is the number of permissions above which expired ones are removed.
 const maxReplies = 1024
 
 // Allow permits responses to a reply subject, as r says.

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// What examples may take: at most 22 reasons * 200 * 0.5 KB are 2 MB, whatever the number of
-// accounts.
+// Limits on examples: at most 22 reasons * 200 * 0.5 KB, or 2 MB, whatever the number of accounts.
 const (
 	perReason       = 200 // examples of all accounts
 	perAccount      = 5   // of them, those of one
@@ -35,7 +34,7 @@ type Party struct {
 	Kind string `json:"kind"` // as in log lines: Client, Router, Gateway, Leafnode, Stream, Consumer
 	ID   uint64 `json:"cid,omitempty"`
 	Name string `json:"name,omitempty"` // cut to 64 bytes
-	User string `json:"user,omitempty"` // of a client, as long at most
+	User string `json:"user,omitempty"` // of a client; cut to 64 bytes too
 }
 
 // truncate shortens the texts, which clients choose, to their maximum length.
@@ -62,9 +61,9 @@ type Examples struct {
 	list [reasonCount][]Example // the oldest first; guarded by mu
 }
 
-// keep adds an example, in the place of another one if there is no room: of the account's
-// own oldest if it has its share, or else of the oldest of all. It returns the time of the
-// oldest of a whole share, in unix nanoseconds, and 0 while the account has fewer.
+// keep adds an example. If the account has used its share, that replaces the account's oldest example; if the
+// list is full, the oldest of all. It returns the time of the account's oldest example in Unix nanoseconds, or
+// 0 while the account is below its share.
 func (e *Examples) keep(r Reason, x *Example) (since int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -1,8 +1,8 @@
 // Package drops keeps the ledger of messages that a server has discarded: how many, by
 // account and reason, and a few examples.
 //
-// Counting takes no lock. Examples do, and are therefore taken now and then only; all
-// accounts together have room for a fixed number of them.
+// Counting takes no lock. Keeping an example does, so only a few are kept; all accounts share a fixed number
+// of them.
 package drops
 
 import (
@@ -28,7 +28,7 @@ func NewLedger(account string, all *Examples) *Ledger {
 // Add counts n messages.
 func (l *Ledger) Add(r Reason, n int64) { l.counts[r].Add(n) }
 
-// WantsExample reports whether an example would be kept now, in unix nanoseconds. It is
+// WantsExample reports whether an example would be kept at the time now, which is in Unix nanoseconds. It is
 // cheap, since where many messages are discarded nearly none is kept.
 func (l *Ledger) WantsExample(r Reason, now int64) bool { return now >= l.next[r].Load() }
 
@@ -41,7 +41,7 @@ func (l *Ledger) Keep(r Reason, x *Example) {
 	x.account = l.account
 	x.truncate()
 	since := l.examples.keep(r, x)
-	if r == NoInterest { // may be each message
+	if r == NoInterest { // this can apply to every message
 		since = x.Time.UnixNano()
 	}
 	l.next[r].Store(since + pause)

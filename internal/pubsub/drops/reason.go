@@ -23,11 +23,11 @@ const (
 	TraceDenied                      // its trace may not go where its headers say
 	NoTraceSupport                   // it is only to be traced, and the other server cannot
 	Duplicate                        // a stream has a message of this id
-	StreamLimits                     // the stream, account or server has no room
+	StreamLimits                     // the stream, account or server is out of space
 	StreamRefused                    // a stream takes no such message
 	StreamNoInterest                 // no consumer of an interest stream wants it
-	TooManyRequests                  // too many wait for a stream, or for the API of streams
-	MaxDeliveries                    // a consumer has given it up
+	TooManyRequests                  // too many requests are queued for a stream or the JetStream API
+	MaxDeliveries                    // a consumer has reached its maximum of deliveries
 	Expired                          // it has become too old in a stream
 	SubjectTooLong                   // a mapping or transform has made its subject too long
 	LinkLimit                        // another server would close the link over it

@@ -63,12 +63,11 @@ func reference(n int) string { return "$" + strconv.Itoa(n) }
 
 // compile turns the destination into steps.
 func (t *Transform) compile(forImport bool) error {
-	// A function with a dot among its arguments falls apart into literal tokens,
-	// as in the reference.
+	// A function with a dot among its arguments falls apart into literal tokens, as in nats-server.
 	tokens := slices.Collect(Tokens(t.destination))
 	full := tokens[len(tokens)-1] == ">"
 	if full != (t.tail >= 0) {
-		// Unless the destination has a worse problem, which the reference names.
+		// Unless the destination has a worse problem, which nats-server reports instead.
 		for _, token := range tokens {
 			if _, err := t.parse(token, forImport); err != nil {
 				return err

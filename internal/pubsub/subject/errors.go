@@ -6,15 +6,15 @@ import (
 )
 
 var (
-	// ErrInvalidSubject refuses a source or destination that is not a subject, or
-	// a pair of which only one ends with `>`. [A-17]
+	// ErrInvalidSubject is the error for a source or destination that is not a subject, or a pair of which
+	// only one ends with `>`. [A-17]
 	ErrInvalidSubject = errors.New("invalid subject")
-	// ErrNotInvertible refuses to undo a transform that loses or changes tokens.
+	// ErrNotInvertible is the error for inverting a transform that loses or changes tokens.
 	ErrNotInvertible = errors.New("transform cannot be inverted")
 )
 
-// DestinationError refuses a mapping destination. Its text is the reference's,
-// which operators see in configuration errors and JetStream API answers. [A-17]
+// DestinationError is the error for an invalid mapping destination. Its text is nats-server's, which operators
+// see in configuration errors and JetStream API responses. [A-17]
 type DestinationError struct {
 	// Problem is what is wrong, without the common prefix.
 	Problem string
@@ -35,7 +35,7 @@ const (
 	ProblemNotImport = "the only mapping function allowed for import transforms is {{Wildcard()}}"
 )
 
-// Error returns the reference's text.
+// Error returns nats-server's text.
 func (e *DestinationError) Error() string {
 	text := fmt.Sprintf("invalid mapping destination: %s in %s", e.Problem, e.Token)
 	if e.Problem == ProblemIndex {

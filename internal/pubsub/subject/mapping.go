@@ -12,8 +12,8 @@ type Mapping struct {
 	Dests  []MappingDest
 }
 
-// MappingDest is one destination of a mapping. Those with a cluster count on
-// servers of that cluster only, and there alone.
+// MappingDest is one destination of a mapping. Destinations with a cluster apply only on servers of that
+// cluster, where they replace the others.
 type MappingDest struct {
 	Subject string
 	Percent int
@@ -28,8 +28,8 @@ type Mappings struct {
 	patterns []int          // the other rules, in order
 }
 
-// mappingRule sends a source's messages to destinations; what is missing to
-// 100 % keeps its subject, or is lost if the source itself is a destination.
+// mappingRule sends a source's messages to destinations; if the weights add up to less than 100%, the
+// remainder keeps its subject, or is lost if the source itself is a destination.
 type mappingRule struct {
 	source    string
 	dests     []weightedDest
@@ -100,7 +100,7 @@ func destsOfCluster(dests []MappingDest, cluster string) []MappingDest {
 	return list
 }
 
-// List returns the mappings as they were written, none of nil.
+// List returns the mappings as they were written, none for a nil receiver.
 func (m *Mappings) List() []Mapping {
 	if m == nil {
 		return nil

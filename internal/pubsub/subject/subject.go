@@ -43,9 +43,8 @@ func Valid[S Bytes](s S) bool {
 	return valid
 }
 
-// ValidLiteral reports whether s is valid and names a single subject, that is,
-// has no wildcard token: what a publisher may be pedantic about.
-// [client protocol: PUB]
+// ValidLiteral reports whether s is valid and names a single subject, that is, has no wildcard token: what
+// pedantic mode checks for a publish. [client protocol: PUB]
 func ValidLiteral[S Bytes](s S) bool {
 	valid, wild := scan(s)
 	return valid && !wild
@@ -186,10 +185,9 @@ func TokenCount[S Bytes](s S) int {
 	return n
 }
 
-// Narrower reports whether the pattern a says more exactly than b what a subject is:
-// at the first difference it has a literal instead of "*", or either instead of
-// ">". That puts the patterns that match one subject in an order, in which a subset
-// comes before its superset.
+// Narrower reports whether the pattern a is more specific than b: at the first difference it has a literal
+// instead of "*", or either instead of ">". That puts the patterns that match one subject in an order, in
+// which a subset comes before its superset.
 func Narrower(a, b string) bool {
 	for a != "" && b != "" {
 		x, restA, _ := strings.Cut(a, ".")

@@ -82,7 +82,7 @@ func positional(dest string) string {
 	return b.String()
 }
 
-// newTransform checks what needs no look into the functions of dest.
+// newTransform does the checks that do not require parsing the functions in dest.
 func newTransform(src, dest string) (*Transform, error) {
 	if !Valid(src) {
 		return nil, ErrInvalidSubject

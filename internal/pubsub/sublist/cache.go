@@ -8,44 +8,40 @@ import (
 )
 
 const (
-	// ways is the number of slots in which one subject may be. With two, a table
-	// four times the subjects in use still had one in ten out of place.
+	// ways is the number of slots in which one subject may be. With two, a table four times the subjects in
+	// use still failed to hold one in ten.
 	ways = 4
-	// cacheAlways is the number of answers a Cache may grow to without showing
-	// that more of them pay; cacheMax is the most it keeps.
+	// cacheAlways is the number of results that a Cache may grow to without evidence that growing pays;
+	// cacheMax is the most it keeps.
 	cacheAlways = 512
 	cacheMax    = 8192
-	// cacheMembers bounds the subscriptions that all kept answers name together,
-	// roughly: 8 MiB of pointers when every answer is a list of its own.
+	// cacheMembers bounds the subscriptions that all cached results hold together, roughly: 8 MiB of pointers
+	// when every result is a list of its own.
 	cacheMembers = 1 << 20
 	// cacheSubject is the longest subject kept, in bytes. It bounds what a hostile
 	// publisher can make a Cache hold to 2 MiB of subjects.
 	cacheSubject = 256
-	// sparsely is the share of new subjects, one of so many, that a Cache takes in
-	// while most are new.
+	// sparsely is the sampling rate, one in so many, at which a Cache admits new subjects while most lookups
+	// miss.
 	sparsely = 32
 	// reportEvery is the number of matches between two reports to the Sublist.
 	reportEvery = 64
 )
 
-// Cache remembers the answers that one publisher got from the index of one
-// account. It takes no lock and must be used by one goroutine at a time. The
-// zero Cache is ready and holds nothing.
+// Cache caches the results that one publisher got from the index of one account. It takes no lock and must be
+// used by one goroutine at a time. The zero Cache is ready and holds nothing.
 //
-// It is a table of sets of a few slots: the hash of a subject picks a set, the
-// slot used last stands first in it and the last one is replaced. A slot keeps
-// its buffer, so taking in a new subject allocates nothing once the table has its
-// size. A Go map was the obvious choice, but allocates a key for each subject it
-// takes in, which a publisher with a new reply subject for each message would pay
-// each time.
+// It is a set-associative table: the hash of a subject picks a set of a few slots, which are kept in LRU
+// order. A slot keeps its buffer, so admitting a new subject allocates nothing once the table has its size. A
+// Go map was the obvious choice, but allocates a key for each new subject, which a publisher with a new reply
+// subject for each message would pay each time.
 //
-// The table grows while hits in the second half of a set, which half the size
-// would have missed, are frequent enough to promise more. When most subjects are
-// new it takes in only few of them: that is cheaper, and lets those that do come
-// back live long enough to show, also when they come round and round.
+// The table grows while hits in the second half of a set, which half the size would have missed, are frequent
+// enough to promise more. When most subjects are new it admits only a few of them: that is cheaper, and lets
+// recurring subjects stay long enough to be hit, even if they recur in a long cycle.
 type Cache[T comparable] struct {
 	list  *Sublist[T]
-	last  *slot[T]  // memo of the last answer, in slots
+	last  *slot[T]  // memo of the last result, in slots
 	slots []slot[T] // sets of ways
 
 	// The window of lookups that the next decision about the size is based on.
@@ -57,10 +53,10 @@ type Cache[T comparable] struct {
 	reportAt   uint64
 }
 
-// slot is one answer. A zero result marks it free.
+// slot holds one cached result. A zero result marks it free.
 type slot[T comparable] struct {
 	hash    uint64
-	version uint64 // of the index when it was asked, see Sublist.version
+	version uint64 // of the index at the time of the match, see Sublist.version
 	result  *Result[T]
 	subject []byte
 }
@@ -71,9 +67,8 @@ type counts struct {
 	fanout, maxFanout int
 }
 
-// Match returns what s.Match does, without asking s when it has done so for subj
-// and nothing concerning subj has changed. It keeps no reference to subj. A hit
-// allocates nothing and takes no lock.
+// Match returns what s.Match does, from the cache if it has a result for subj and nothing concerning subj has
+// changed. It keeps no reference to subj. A hit allocates nothing and takes no lock.
 func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 	m := c.last
 	if m == nil || c.list != s || string(m.subject) != string(subj) || m.version != s.version(m.hash) {
@@ -107,8 +102,7 @@ func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 	return c.matchAndKeep(set, hash, version, subj)
 }
 
-// found answers from a slot that stood at position i of its set, asking again
-// first if the answer is out of date.
+// found returns the result of the slot at position i of its set, after matching again if it is out of date.
 func (c *Cache[T]) found(m *slot[T], i int, version uint64) *Result[T] {
 	c.last = m
 	c.hits++
@@ -123,8 +117,7 @@ func (c *Cache[T]) found(m *slot[T], i int, version uint64) *Result[T] {
 	return m.result
 }
 
-// matchAndKeep asks for subj, and keeps the answer unless the table is better off
-// without it.
+// matchAndKeep matches subj in the index, and caches the result unless the table is better off without it.
 func (c *Cache[T]) matchAndKeep(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[ways-1]; last.result != nil && last.version == c.list.version(last.hash) {
@@ -143,9 +136,9 @@ func (c *Cache[T]) matchAndKeep(set []slot[T], hash, version uint64, subj []byte
 	return r
 }
 
-// resize decides, after as many evictions as there are slots, what the window of
-// lookups since the last decision calls for. Where few miss, they are subjects
-// that happen to share a set. r is taken as a typical answer.
+// resize decides whether to resize the table, from the lookups since the last decision. It runs after as many
+// evictions as there are slots. If few lookups miss, those are subjects that happen to share a set. r serves
+// as a typical result.
 func (c *Cache[T]) resize(r *Result[T]) {
 	few := (c.lookups-c.hits)*16 < c.lookups
 	pays := !few && (len(c.slots) < cacheAlways || c.lateHits*64 >= c.lookups)
@@ -176,14 +169,13 @@ func (c *Cache[T]) grow() {
 	}
 }
 
-// set returns the slots in which an answer with that hash may be. The low bits
-// of the hash are the shard's.
+// set returns the slots in which a result with that hash may be. The low bits of the hash select the shard.
 func (c *Cache[T]) set(hash uint64) []slot[T] {
 	i := int(hash>>32) & (len(c.slots) - ways)
 	return c.slots[i : i+ways : i+ways]
 }
 
-// match asks the index and counts the call.
+// match queries the index and counts the match.
 func (c *Cache[T]) match(subj []byte) *Result[T] {
 	r := c.list.match(subj)
 	fanout := r.fanout()
@@ -193,8 +185,8 @@ func (c *Cache[T]) match(subj []byte) *Result[T] {
 	return r
 }
 
-// count notes a match, and reports to the index now and then; soon at first, so
-// that the numbers of a quiet server are exact.
+// count counts a match, and reports the counts to the index in batches. The first batches are small, so that
+// the numbers of a quiet server are exact.
 func (c *Cache[T]) count(hit uint64) {
 	c.unreported.hits += hit
 	if c.unreported.matches++; c.unreported.matches >= c.reportAt {
@@ -202,8 +194,8 @@ func (c *Cache[T]) count(hit uint64) {
 	}
 }
 
-// Repeated notes n matches for the subject asked for last: who publishes to it
-// again at once need not ask.
+// Repeated counts n more matches of the last subject, for a publisher that reuses the result without calling
+// Match.
 func (c *Cache[T]) Repeated(n uint64) {
 	c.unreported.hits += n
 	if c.unreported.matches += n; c.unreported.matches >= c.reportAt {
@@ -218,8 +210,8 @@ func (c *Cache[T]) report() {
 	c.reportAt = min(2*c.reportAt, reportEvery)
 }
 
-// Reset forgets everything and reports what has not been. A Cache that will
-// not be used for long should not keep subscriptions alive that are gone.
+// Reset clears the cache and reports the remaining counts. An idle Cache should not keep removed subscriptions
+// in memory.
 func (c *Cache[T]) Reset() {
 	if c.list != nil && c.unreported.matches > 0 {
 		c.report()

@@ -1,7 +1,7 @@
-// Package sublist indexes the subscriptions of an account by subject and
-// answers, for a published subject, whom it is for.
+// Package sublist indexes the subscriptions of an account by subject and finds those that match a published
+// subject.
 //
-// Three things carry it:
+// It is built on three ideas:
 //
 //   - Literal subjects, which most subscriptions are, live in one hash map. An
 //     inbox costs a map slot and a leaf of three words, and finding it costs one
@@ -14,11 +14,9 @@
 //     is first asked for, so a subject that only one pattern matches is answered
 //     without allocating, and 300,000 subscriptions nobody publishes to pay nothing.
 //
-// A Cache in front of the index belongs to one publisher and takes no lock. It
-// knows by counters, not by messages, when an answer is out of date: see
-// Sublist.version.
+// A Cache in front of the index belongs to one publisher and takes no lock. It knows by counters, not by
+// messages, when a result is out of date: see Sublist.version.
 //
-// The package knows nothing of connections or permissions; what T is and what
-// else has to change together with the index is for the account to say. One
-// mutex, [Sublist] mu, guards everything and nothing is acquired under it.
+// The package knows nothing of connections or permissions; what T is and what else has to change together with
+// the index is up to the account. One mutex, [Sublist] mu, guards everything and nothing is acquired under it.
 package sublist

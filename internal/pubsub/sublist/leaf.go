@@ -5,19 +5,19 @@ import (
 	"sync/atomic"
 )
 
-// indexAt is the length from which a list has a map of its positions. Shorter
-// ones are searched, and keep their order when a member goes.
+// indexAt is the length from which a list has a map of its positions. Shorter ones are searched, and keep
+// their order when a member is removed.
 const indexAt = 32
 
 // leaf holds all the subscriptions to one subject or pattern; it is never empty.
 // Guarded by the Sublist's mutex, except result, which readers may set.
 type leaf[T comparable] struct {
-	// one is the only member, and plain, as long as many is nil. It never changes,
-	// so that a Result can hand it out as a slice.
+	// one is the only member, and plain, as long as many is nil. It never changes, so that a Result can expose
+	// it as a slice.
 	one  [1]T
 	many *crowd[T]
-	// result is the answer for subjects that match this leaf alone, made when
-	// first asked for. Whatever it hands out must not be written to any more.
+	// result is the Result for subjects that match this leaf alone, built on first use. The slices that it
+	// exposes must not be written to afterwards.
 	result atomic.Pointer[Result[T]]
 }
 
@@ -61,8 +61,7 @@ func (l *leaf[T]) add(queue string, v T) bool {
 	return l.many.addGroup(queue).members.add(v)
 }
 
-// remove reports whether v was there, and whether it was the last: then the
-// leaf has to go.
+// remove reports whether v was there, and whether it was the last: then the leaf must be removed.
 func (l *leaf[T]) remove(queue string, v T) (removed, last bool) {
 	if l.many == nil {
 		removed = queue == "" && l.one[0] == v
@@ -93,8 +92,8 @@ func (l *leaf[T]) has(queue string) bool {
 	return l.many.find(queue) >= 0
 }
 
-// dropResult drops the kept result before a change. What that result has handed out
-// is then left alone: see set.lent.
+// dropResult drops the kept result before a change. The slices that it exposes must then stay unchanged: see
+// set.lent.
 func (l *leaf[T]) dropResult() {
 	if l.result.Swap(nil) == nil {
 		return
@@ -154,9 +153,9 @@ func (c *crowd[T]) removeGroup(i int) {
 	}
 }
 
-// set is a list without duplicates. Changing it costs the same however long it
-// is, but for one copy after its list has been lent to a result: at most one for
-// each message delivered to all of it, which costs far more.
+// set is a list without duplicates. Changing it costs the same however long it is, except for one copy after
+// its list has been lent to a result: at most one for each message delivered to all of it, which costs far
+// more.
 type set[T comparable] struct {
 	list  []T
 	index map[T]int // positions in list, from indexAt members on

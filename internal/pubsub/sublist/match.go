@@ -5,10 +5,9 @@ package sublist
 // inlineLeaves is the number of leaves a match collects without allocating.
 const inlineLeaves = 16
 
-// Match returns whom a message on subj is for, never nil. Wildcard characters in
-// subj have no meaning, and a subject with an empty token is for nobody, also
-// not for `>`. [client protocol: PUB] The Result is immutable and does not refer
-// to subj.
+// Match returns the subscriptions that match subj, never nil. Wildcard characters in subj have no meaning, and
+// a subject with an empty token matches nothing, not even `>`. [client protocol: PUB] The Result is immutable
+// and does not refer to subj.
 //
 // It allocates when several leaves match, and the first time a leaf matches alone
 // after it has changed.
@@ -101,9 +100,8 @@ func scan(subj []byte, ends *[maxPrefix]int) (tokens int) {
 	return tokens + 1
 }
 
-// walk appends the leaves below n that match the tokens of subj from start on,
-// of which there is at least one. It visits no node twice: the depth of a node
-// says at which token it is asked.
+// walk appends the leaves below n that match the tokens of subj from start on, of which there is at least one.
+// It visits no node twice: the depth of a node determines the token that it is compared with.
 func (n *node[T]) walk(subj []byte, start int, out []*leaf[T]) []*leaf[T] {
 	for {
 		if n.full != nil {

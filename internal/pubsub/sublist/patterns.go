@@ -91,11 +91,11 @@ const mapAt = 8
 // have one of the three fields.
 type node[T comparable] struct {
 	full *leaf[T] // `>`
-	star *leaf[T] // `*`, and nothing behind it
+	star *leaf[T] // `*`, and nothing after it
 	more *branches[T]
 }
 
-// branches are the other ways in which a pattern may go on. It is never empty.
+// branches are the other ways in which a pattern may continue. It is never empty.
 type branches[T comparable] struct {
 	star *node[T] // `*` and more
 	// The literal tokens: a list, or a map once they are many.
@@ -106,7 +106,7 @@ type branches[T comparable] struct {
 // child is a literal token. It is never empty.
 type child[T comparable] struct {
 	token string
-	here  *leaf[T] // nothing behind it
+	here  *leaf[T] // nothing after it
 	node  node[T]
 }
 
@@ -119,8 +119,8 @@ func (n *node[T]) insert(rest, queue string, v T) bool {
 	return true
 }
 
-// place returns where to keep the leaf of the pattern that goes on with rest; the
-// caller must fill it if it is empty.
+// place returns where to keep the leaf of the pattern that continues with rest; the caller must fill it if it
+// is empty.
 func (n *node[T]) place(rest string) **leaf[T] {
 	for {
 		token, next, more := strings.Cut(rest, ".")
@@ -151,7 +151,7 @@ func (n *node[T]) place(rest string) **leaf[T] {
 	}
 }
 
-// remove reports whether v was on the pattern that goes on with rest.
+// remove reports whether v was on the pattern that continues with rest.
 func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	token, rest, more := strings.Cut(rest, ".")
 	switch {
@@ -191,7 +191,7 @@ func (n *node[T]) remove(rest, queue string, v T) (removed bool) {
 	return true
 }
 
-// removeAt takes v off a leaf, and the leaf away when it was the last.
+// removeAt removes v from a leaf, and removes the leaf if v was its last member.
 func removeAt[T comparable](at **leaf[T], queue string, v T) bool {
 	if *at == nil {
 		return false
@@ -240,7 +240,7 @@ func (b *branches[T]) link(token string) *child[T] {
 	return &b.list[len(b.list)-1]
 }
 
-// unlink takes the child for a token away. A map stays one until it is empty.
+// unlink removes the child for a token. A map is not turned back into a list until it is empty.
 func (b *branches[T]) unlink(token string) {
 	if b.byName != nil {
 		if delete(b.byName, token); len(b.byName) == 0 {

@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// Result is everybody a published subject is for. It is immutable but for Note and
-// may be kept; nothing may be written to the lists. Members that have gone since
-// are for the caller to recognize.
+// Result holds the subscriptions that match a published subject. It is immutable except for Note, and may be
+// kept; its lists must not be written to. The caller has to recognize members that have been removed since.
 type Result[T any] struct {
 	// Plain are the subscriptions that get a copy each: those to the literal
 	// subject first.
@@ -17,8 +16,8 @@ type Result[T any] struct {
 	// Queues are the queue groups, of which one member gets a copy. A name occurs
 	// once, with the members of all matching patterns. [client protocol: queue groups]
 	Queues []Group[T]
-	// Note is what the caller found out about the members, for as long as the
-	// Result lives; 0 at first. Several may note the same at once.
+	// Note lets the caller cache a fact about the members for the life of the Result; it is 0 at first.
+	// Several goroutines may store the same value at once.
 	Note atomic.Uint32
 }
 
@@ -58,7 +57,7 @@ func (l *leaf[T]) plain() []T {
 	return limited(l.many.plain.list)
 }
 
-// limited takes the capacity away, so that an append by the holder copies.
+// limited clips the capacity, so that an append by the caller copies.
 func limited[T any](list []T) []T { return list[:len(list):len(list)] }
 
 // merge makes the Result of several leaves, copying their lists.

@@ -10,11 +10,11 @@ type Stats struct {
 	// Subscriptions are there now, Inserts and Removes have happened.
 	Subscriptions    int
 	Inserts, Removes uint64
-	// Matches have been asked for, of which CacheHits were answered by a Cache.
-	// Caches report in batches: a few dozen of each may be missing.
+	// Matches counts all matches, and CacheHits those that a Cache served. Caches report in batches: a few
+	// dozen of each may be missing.
 	Matches, CacheHits uint64
-	// MaxFanout and AvgFanout are deliveries per match that no Cache answered: one
-	// per plain subscription and queue group.
+	// MaxFanout and AvgFanout are deliveries per match that no Cache served: one per plain subscription and
+	// queue group.
 	MaxFanout int
 	AvgFanout float64
 }

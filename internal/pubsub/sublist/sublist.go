@@ -13,9 +13,8 @@ import (
 // [client protocol: SUB]
 var ErrInvalidSubject = errors.New("invalid subject")
 
-// shardCount is the number of counters that literal changes are spread over: a
-// coming or going inbox puts one cached answer in shardCount out of date. A
-// power of two; the counters take 1 KiB per account.
+// shardCount is the number of counters that literal changes are spread over: adding or removing an inbox
+// invalidates one in shardCount cached results. A power of two; the counters take 1 KiB per account.
 const shardCount = 128
 
 // seed makes the hashes of literal subjects, by which Sublist and Cache agree on
@@ -124,8 +123,8 @@ func (s *Sublist[T]) shrinkLocked() {
 	s.literals, s.peak = literals, max(small, len(literals))
 }
 
-// changedLocked makes cached answers that subj has a part in out of date. A
-// literal is the answer to one subject, so only its shard; a pattern is to any.
+// changedLocked invalidates the cached results that a change of subj may affect: one shard for a literal,
+// which matches a single subject, and all for a pattern.
 func (s *Sublist[T]) changedLocked(subj string, wild bool) {
 	if wild {
 		s.wild.Add(1)
@@ -135,10 +134,9 @@ func (s *Sublist[T]) changedLocked(subj string, wild bool) {
 	s.generation.Add(1)
 }
 
-// version identifies the state of the index as far as subjects with that hash
-// are concerned. It is the sum of two counters that only grow: when the sum is
-// the same as before, both are. Load it before asking for the answer it is kept
-// with; a change in between then makes that answer out of date, never wrong.
+// version identifies the state of the index as far as subjects with that hash are concerned. It is the sum of
+// two counters that only grow: when the sum is the same as before, both are. Load it before the match whose
+// result it is stored with; a change in between then makes that result out of date, never wrong.
 func (s *Sublist[T]) version(hash uint64) uint64 {
 	return s.wild.Load() + s.shards[hash%shardCount].Load()
 }

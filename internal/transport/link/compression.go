@@ -24,8 +24,8 @@ const (
 // Compression is the configured compression of one kind of links.
 type Compression struct {
 	Mode string
-	// RTT are the round trips up to which Auto does not compress, compresses
-	// fast, and better; a zero skips a level. Empty for the default.
+	// RTT holds the round-trip times up to which Auto uses no, fast and better compression; a zero skips a
+	// level. Empty selects the default.
 	RTT []time.Duration
 }
 

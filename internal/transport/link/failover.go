@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// probeInterval is how often a connection that sends and receives nothing in return is pinged.
+	// probeInterval is how often a connection that sends but receives nothing is pinged.
 	probeInterval = time.Second
-	// The wait for the PONG before other servers are tried. It doubles while that is in vain.
+	// The wait for the PONG before other servers are tried. It doubles each time that no other server is
+	// found.
 	minSilence = 2 * time.Second
 	maxSilence = 30 * time.Second
 	// GreetTimeout bounds each step of Failover.Greet.
@@ -33,7 +34,7 @@ type Failover struct {
 	Addresses func() []string
 	// Greet connects to an address, and returns the server ID in its INFO, or "" without one.
 	Greet func(address string) string
-	// Prefer is told where to connect next, before Conn is closed.
+	// Prefer receives the address to connect to next, before Conn is closed.
 	Prefer func(address string)
 }
 

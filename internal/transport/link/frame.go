@@ -9,11 +9,11 @@ import (
 	"github.com/midge-nats/midge/internal/base/bufpool"
 )
 
-// frames writes S2 streams of one chunk that is not compressed. The library
-// would copy twice and write identifier, header and body one by one.
+// frames writes S2 streams of one chunk that is not compressed. The s2 package would copy twice and write
+// identifier, header and body one by one.
 //
-// A socket may take a part of a frame. The rest is sent before anything else,
-// and covers what the next write begins with.
+// A socket may take a part of a frame. The rest is sent before anything else, and counts as the beginning of
+// the next write.
 type frames struct {
 	frame []byte // the last one, in memory that stays
 	left  []byte // what the socket has not taken of it

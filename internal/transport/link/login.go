@@ -17,9 +17,8 @@ func CredentialsOf(u *url.URL) Credentials {
 	return Credentials{u.User.Username(), password}
 }
 
-// Login remembers the credentials that a dialed connection has presented. The other server
-// closes a link once those no longer hold, so after a reload the link presents its new ones
-// in another CONNECT.
+// Login remembers the credentials that a dialed connection has presented. The other server closes a link once
+// those become invalid, so after a reload the link presents its new ones in another CONNECT.
 type Login struct {
 	mu        sync.Mutex
 	sent      bool

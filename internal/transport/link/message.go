@@ -52,8 +52,8 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	return err
 }
 
-// ReservedForTraces reports whether no traces of an account's messages may go to a subject:
-// answers of other clusters, and replicated groups outside of the system account. [T-15]
+// ReservedForTraces reports whether no traces of an account's messages may go to a subject: gateway reply
+// subjects, and Raft subjects outside of the system account. [T-15]
 func ReservedForTraces(dest string, acc, system *core.Account) bool {
 	return protocol.ForGateways(dest) || strings.HasPrefix(dest, protocol.GroupPrefix) && acc != system
 }

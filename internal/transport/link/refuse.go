@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Refuse returns the error that ends a connection and tells the other server why.
+// Refuse returns the error that ends a connection and sends the reason to the other server.
 func Refuse(reason protocol.CloseReason, format string, v ...any) error {
 	return &protocol.Error{Text: fmt.Sprintf(format, v...), Close: true, Reason: reason}
 }

@@ -25,7 +25,7 @@ import (
 // maxHead bounds a request's head, cookies included, in bytes.
 const maxHead = 32 << 10
 
-// Rules are how handshakes are answered. Immutable.
+// Rules configure the handshake. Immutable.
 type Rules struct {
 	TLS         *tls.Config // nil for none
 	TLSTimeout  time.Duration
@@ -41,13 +41,13 @@ type Rules struct {
 // ErrTLS marks the errors of the TLS handshake.
 var ErrTLS = errors.New("tls handshake")
 
-// refusal is the answer to a request that is refused.
+// refusal is the response to a request that is refused.
 type refusal struct {
 	status int
 	text   string
 }
 
-// Error returns the reference's text.
+// Error returns nats-server's text.
 func (r *refusal) Error() string { return r.text }
 
 // noMasking is the header by which leafnodes agree not to mask frames. Masking protects

@@ -18,7 +18,7 @@ import (
 // Larger reads bypass it.
 const readBuffer = 4 << 10
 
-// farewellTime bounds the last frame, and the answer to a PING frame.
+// farewellTime bounds the last frame, and the response to a PING frame.
 const farewellTime = time.Second
 
 // Conn is a connection whose bytes travel in WebSocket messages.
@@ -87,8 +87,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends p in one or more messages. Only one goroutine may call it at a time. Answers to
-// the peer's control frames may be sent between the messages.
+// Write sends p in one or more messages. Only one goroutine may call it at a time. Responses to the peer's
+// control frames may be sent between the messages.
 func (c *Conn) Write(p []byte) (n int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,8 +102,8 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// SetWriteDeadline sets the deadline of Write, also of a call under way. Answers to control
-// frames have their own deadline.
+// SetWriteDeadline sets the deadline of Write, also of a call under way. Responses to control frames have
+// their own deadline.
 func (c *Conn) SetWriteDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -127,9 +127,9 @@ func (c *Conn) writeLocked(op ws.OpCode, payload []byte) error {
 	return err
 }
 
-// answerControl answers a control frame: its payload is at most 125 bytes. An answer
-// waits for a write under way, which has a deadline, and has one itself: a peer
-// that sends PINGs and reads nothing keeps only itself.
+// answerControl responds to a control frame, whose payload is at most 125 bytes. The response waits for a
+// write in progress, and both have a deadline, so a peer that sends PINGs and reads nothing blocks only its
+// own connection.
 func (c *Conn) answerControl(op ws.OpCode, payload []byte) error {
 	switch op {
 	case ws.OpPing:
@@ -150,7 +150,7 @@ func (c *Conn) answerControl(op ws.OpCode, payload []byte) error {
 	return nil
 }
 
-// answerClose answers a closing frame with one. [RFC 6455 5.5.1]
+// answerClose responds to a close frame with a close frame. [RFC 6455 5.5.1]
 func (c *Conn) answerClose(payload []byte) error {
 	if len(payload) < 2 {
 		c.sendClose(0, "")

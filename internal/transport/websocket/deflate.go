@@ -72,7 +72,7 @@ func (m *packedMessage) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// ReadByte spares the inflater a buffer of its own.
+// ReadByte saves the inflater from needing its own buffer.
 func (m *packedMessage) ReadByte() (byte, error) {
 	if !m.past {
 		b, err := m.src.ReadByte()

@@ -116,8 +116,7 @@ func (r *receiver) message(p []byte) (int, error) {
 	return n, err
 }
 
-// nextFrame reads the header of the next data frame, and answers the control frames before
-// it.
+// nextFrame reads the header of the next data frame, and responds to the control frames before it.
 func (r *receiver) nextFrame() error {
 	for {
 		h, err := ws.ReadHeaderBuffer(r.src, r.header[:])

@@ -11,22 +11,22 @@ const (
 	downColumnGap, downRowGap   = 12, 34
 )
 
-// axis says where the columns are, or the rows.
+// axis holds the positions of the columns, or of the rows.
 type axis struct {
 	start, size []int
-	lane        []int // the middle of the free space before each, and behind the last
-	room        []int // to both sides of it
+	lane        []int // the middle of the free space before each, and after the last
+	room        []int // free space on both sides of it
 	length      int
 }
 
-// beside returns a line in a lane that is shifted from its middle, as far as there is room.
+// beside returns a line in a lane that is shifted from its middle, as far as there is space.
 func (a *axis) beside(lane, shift int) int {
 	return a.lane[lane] + max(-a.room[lane], min(a.room[lane], shift))
 }
 
 func (a *axis) end(i int) int { return a.start[i] + a.size[i] }
 
-// edges says where frames begin and end along an axis.
+// edges records where frames begin and end along an axis.
 type edges struct{ begins, ends map[int]bool }
 
 // measure returns where the columns and rows are.
@@ -60,8 +60,8 @@ func grown(list []int, n int) []int {
 	return append(list, make([]int, max(0, n-len(list)))...)
 }
 
-// newAxis lines up columns or rows, with a gap between them and room for frames. head is
-// what a frame takes where it begins.
+// newAxis lines up columns or rows, with a gap between them and space for frames. head is what a frame takes
+// where it begins.
 func newAxis(size []int, e edges, gap, head int) axis {
 	a := axis{size: size}
 	at := 0

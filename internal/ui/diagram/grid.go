@@ -2,7 +2,7 @@ package diagram
 
 import "slices"
 
-// cell is a place in the grid: along the way that links go, and across it.
+// cell is a place in the grid: along the direction of the links, and across it.
 type cell struct{ along, across int }
 
 // turned returns the column and the row of a cell.
@@ -25,7 +25,7 @@ func (g *group) last() cell {
 	return cell{g.at.along + g.size.along - 1, g.at.across + g.size.across - 1}
 }
 
-// grid says which box stands where.
+// grid assigns a cell to each box.
 type grid struct {
 	limit  int    // of cells across
 	cells  []cell // of the boxes
@@ -53,7 +53,7 @@ func arrange(boxes []Box, links []Link, across int) *grid {
 	for _, gr := range g.groups {
 		g.fill(gr, levels)
 		var start cell
-		if from := senders[gr.members[0]]; from >= 0 { // is placed: it came before
+		if from := senders[gr.members[0]]; from >= 0 { // the sender comes earlier, so it is placed already
 			start = cell{g.cells[from].along + 1, g.cells[from].across}
 		}
 		g.settle(gr, start)
@@ -72,8 +72,8 @@ func firstSenders(boxes int, links []Link) []int {
 	return senders
 }
 
-// fill places the boxes of a group beside one another, as seen from its first cell. Those
-// of a level stand behind those that lead to them.
+// fill places the boxes of a group beside one another, as seen from its first cell. Each level comes after the
+// boxes that lead to it.
 func (g *grid) fill(gr *group, levels []int) {
 	byLevel := slices.Clone(gr.members)
 	slices.SortStableFunc(byLevel, func(a, b int) int { return levels[a] - levels[b] })

@@ -13,12 +13,12 @@ type Link struct {
 	Kind     int
 }
 
-// Space is what a drawing may take. From top to bottom it may be higher.
+// Space is the size available to a drawing. A top-to-bottom drawing may be taller.
 type Space struct {
 	BoxWidth      int
 	Width, Height int
 
-	// BothWays says that links have no direction: they need not come in where others do.
+	// BothWays means that links have no direction, so they need not enter a box on the same side as others.
 	BothWays bool
 }
 
@@ -28,7 +28,7 @@ type Point struct{ X, Y int }
 // Rect is where a box or frame is.
 type Rect struct{ X, Y, Width, Height int }
 
-// Frame is the frame around a group, with room for its name at the top.
+// Frame is the frame around a group, with space for its name at the top.
 type Frame struct {
 	Rect
 	Group string

@@ -6,7 +6,7 @@ import "slices"
 // is the middle of the line with the box's name.
 const firstPort = 15
 
-// router finds the ways of links.
+// router finds the paths of links.
 type router struct {
 	drawing       *Drawing
 	cells         []cell
@@ -14,14 +14,13 @@ type router struct {
 	bothWays      bool
 }
 
-// trunk is the way out of a box that its links of one kind share.
+// trunk is the segment that a box's outgoing links of one kind share.
 type trunk struct{ box, kind int }
 
-// offsets say where a trunk leaves its box and where it runs in the lane, beside the usual
-// places.
+// offsets shift where a trunk leaves its box and where it runs in the lane.
 type offsets struct{ leave, lane int }
 
-// routes returns the ways of links, in their order.
+// routes returns the paths of links, in their order.
 func (r *router) routes(links []Link) [][]Point {
 	if r.bothWays {
 		links = r.forward(links)
@@ -43,7 +42,7 @@ func (r *router) routes(links []Link) [][]Point {
 	return all
 }
 
-// forward returns links that have no direction so that none leads back.
+// forward orients undirected links so that none points backwards.
 func (r *router) forward(links []Link) []Link {
 	links = slices.Clone(links)
 	for i, l := range links {
@@ -54,14 +53,14 @@ func (r *router) forward(links []Link) []Link {
 	return links
 }
 
-// areNeighbours reports whether the boxes of a link stand side by side across the way.
+// areNeighbours reports whether the boxes of a link stand side by side, across the direction of the links.
 func (r *router) areNeighbours(l Link) bool {
 	from, to := r.cells[l.From], r.cells[l.To]
 	return from.along == to.along && to.across == from.across+1
 }
 
-// join returns the way between two boxes that are reached equally far: straight if they are side
-// by side, or else through the next lane.
+// join returns the path between two boxes of the same level: straight if they are side by side, or else
+// through the next lane.
 func (r *router) join(l Link, o offsets) []Point {
 	a, b := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]
 	down := r.drawing.Down
@@ -106,7 +105,7 @@ func (r *router) spread(links []Link) map[trunk]offsets {
 	return all
 }
 
-// port returns where, across the way, the nth of the links to a box ends.
+// port returns the cross-axis position at which the nth link to a box ends.
 func (r *router) port(box, nth, of int) int {
 	b := r.drawing.Boxes[box]
 	if r.drawing.Down {
@@ -115,8 +114,8 @@ func (r *router) port(box, nth, of int) int {
 	return b.Y + firstPort + nth*min(firstPort, max(0, b.Height-2*firstPort)/max(1, of-1))
 }
 
-// route returns the way of a link: out of its box into the next lane, over to the lane
-// before the other box if that is another one, and in.
+// route returns the path of a link: out of its box into the next lane, over to the lane before the target box
+// if that is a different lane, and into the target.
 func (r *router) route(l Link, port int, o offsets) []Point {
 	from, to := r.cells[l.From], r.cells[l.To]
 	out, in := r.drawing.Boxes[l.From], r.drawing.Boxes[l.To]

@@ -7,21 +7,21 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
-// Limits of the inbox between two views. The page shows a note if answers were dropped.
+// Limits of the inbox between two views. The page shows a note if responses were dropped.
 const (
 	maxAnswerBytes  = 8 << 20
 	maxWaitingBytes = 64 << 20
 )
 
-// inbox has the answers for the next view.
+// inbox has the responses for the next view.
 type inbox struct {
 	answers []answer
 	bytes   int
-	sizes   map[string]int // bytes by page, dropped answers included
-	left    int            // dropped answers
+	sizes   map[string]int // bytes by page, dropped responses included
+	left    int            // dropped responses
 }
 
-// answer is one server's answer to the request for a page.
+// answer is one server's response to the request for a page.
 type answer struct {
 	page string
 	text []byte
@@ -41,7 +41,7 @@ func (b *inbox) add(page string, text []byte) {
 	b.answers = append(b.answers, answer{page, text, time.Now()})
 }
 
-// identity is the server block of each answer.
+// identity is the server block of each response.
 type identity struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
@@ -162,14 +162,14 @@ type ledger struct {
 	Last    map[string][]drops.Example `json:"last"`
 }
 
-// envelope is what is around each answer. STATSZ has its own place in it.
+// envelope wraps each response. STATSZ has its own place in it.
 type envelope struct {
 	Server identity        `json:"server"`
 	Statsz *figures        `json:"statsz"`
 	Data   json.RawMessage `json:"data"`
 }
 
-// read decodes a new answer into page, and leaves page as it is if the answer is invalid.
+// read decodes a new response into page, and leaves page as it is if the response is invalid.
 func read[T any](data []byte, page *T) {
 	var now T
 	if json.Unmarshal(data, &now) == nil {

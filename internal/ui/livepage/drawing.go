@@ -24,7 +24,7 @@ var spaces = []diagram.Space{
 	{BoxWidth: 150, Width: 370, BothWays: true},
 }
 
-// Drawing says where the servers and links of a view are.
+// Drawing holds the positions of the servers and links of a view.
 type Drawing struct {
 	Width  int             `json:"width"`
 	Height int             `json:"height"`
@@ -55,7 +55,7 @@ func (v *View) draw() {
 		d := diagram.Place(boxes, links, space)
 		out := &Drawing{
 			Width: d.Width, Height: d.Height, Lines: []Line{},
-			Boxes: append([]diagram.Rect{}, d.Boxes...), Frames: append([]diagram.Frame{}, d.Frames...), // none is a list too
+			Boxes: append([]diagram.Rect{}, d.Boxes...), Frames: append([]diagram.Frame{}, d.Frames...), // an empty list, not null
 		}
 		for i, way := range d.Links {
 			out.Lines = append(out.Lines, Line{drawn[i], path(way)})
@@ -84,7 +84,7 @@ func (v *View) drawnLinks() (links []diagram.Link, drawn []int) {
 			if l.Pending == 0 && members[clusters[0]] > maxMesh {
 				continue
 			}
-		case byGateway: // one for each two clusters: that on which most waits, which is the first
+		case byGateway: // one per pair of clusters: the first, which has the most pending bytes
 			if joined[clusters] {
 				continue
 			}

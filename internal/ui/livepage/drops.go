@@ -77,7 +77,7 @@ func exampleView(x *drops.Example, server string) ExampleView {
 	return v
 }
 
-// partyName returns how a connection or stream is called, "" for nobody.
+// partyName returns the display name of a connection or stream, "" for nobody.
 func partyName(p *drops.Party) string {
 	switch {
 	case p == nil:

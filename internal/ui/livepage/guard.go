@@ -14,11 +14,11 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect
 // guard protects a handler from other web pages in a browser that can reach it.
 type guard struct {
 	host  string // that the server listens on
-	posts bool   // it answers forms, and nothing else
+	posts bool   // it accepts only form posts
 	next  http.Handler
 }
 
-// ServeHTTP answers requests of the page itself, and of people who open it.
+// ServeHTTP serves requests from the page itself, and from people who open it.
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)

@@ -95,14 +95,14 @@ func (l *loop) latest() ([]byte, <-chan struct{}) {
 	return l.view, l.next
 }
 
-// receive takes an answer of a server.
+// receive handles a server's response.
 func (l *loop) receive(page string, answer []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.in.add(page, answer)
 }
 
-// run asks the servers, and publishes what they have answered when it is time to ask again.
+// run polls the servers, and publishes their responses just before each next poll.
 func (l *loop) run() {
 	defer l.survey.Close()
 	defer l.unwatch()
@@ -139,7 +139,7 @@ func (l *loop) run() {
 // publish makes a view the latest one.
 func (l *loop) publish(v *View) {
 	text, err := json.Marshal(v)
-	if err != nil { // a view has nothing that JSON does not
+	if err != nil { // cannot happen: a view can always be encoded
 		text = []byte(`{"notes":["The page cannot be made."]}`)
 	}
 	l.mu.Lock()

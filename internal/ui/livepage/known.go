@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// silence is how long a server stays on the page after its last answer.
+// silence is how long a server stays on the page after its last response.
 const silence = time.Minute
 
 // maxServers limits the servers in memory. It is more than a page shows, so that the page can say
@@ -34,7 +34,7 @@ type known struct{ servers map[string]*server }
 
 func newKnown() *known { return &known{servers: make(map[string]*server)} }
 
-// update adds answers and returns the new view.
+// update adds responses and returns the new view.
 func (k *known) update(in *inbox, now time.Time) *View {
 	for _, a := range in.answers {
 		k.addAnswer(a)
@@ -51,7 +51,7 @@ func (k *known) update(in *inbox, now time.Time) *View {
 	return v
 }
 
-// addAnswer adds one answer. It ignores invalid ones.
+// addAnswer adds one response. It ignores invalid ones.
 func (k *known) addAnswer(a answer) {
 	var e envelope
 	if json.Unmarshal(a.text, &e) != nil || e.Server.ID == "" {

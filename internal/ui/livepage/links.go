@@ -27,9 +27,8 @@ type linker struct {
 	links  map[LinkView]*LinkView // by both ends and kind
 }
 
-// linksOf returns the links of servers, which have the same indexes in the view. It adds leafnodes
-// that do not answer, such as those with another system account, to the view. Links with pending
-// bytes come first.
+// linksOf returns the links of servers, which have the same indexes in the view. It adds leafnodes that do not
+// respond, such as those with another system account, to the view. Links with pending bytes come first.
 func (v *View) linksOf(shown []*server) []LinkView {
 	l := &linker{view: v, byID: make(map[string]int), byName: make(map[string]int), links: make(map[LinkView]*LinkView)}
 	for i, s := range shown {

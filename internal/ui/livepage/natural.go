@@ -19,7 +19,7 @@ func compareNames(a, b string) int {
 	return cmp.Or(cmp.Compare(len(x), len(y)), strings.Compare(a, b)) // 01 and 1 are still two names
 }
 
-// cutNumber cuts a name behind its first number, which is returned without leading zeros.
+// cutNumber cuts a name after its first number, which is returned without leading zeros.
 func cutNumber(name string) (text, number, rest string) {
 	const digits = "0123456789"
 	from := strings.IndexAny(name, digits)

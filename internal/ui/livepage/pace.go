@@ -2,8 +2,8 @@ package livepage
 
 import "time"
 
-// answerRate is the highest average rate of the answers of one kind, in bytes per second. They are
-// the main cost of the page, so long ones are requested less often.
+// answerRate is the highest average rate of the responses of one kind, in bytes per second. They are the main
+// cost of the page, so long ones are requested less often.
 const answerRate = 128 << 10
 
 // seldom is the interval for requests that cost the servers more.
@@ -15,7 +15,7 @@ type question struct {
 	every   time.Duration // at most
 
 	asked    time.Time
-	answered int // bytes since then
+	answered int // response bytes since then
 }
 
 // pace has the questions by page.
@@ -26,7 +26,7 @@ func newPace() pace {
 	return pace{
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
 		"CONNZ": {options: options{"sort": "pending", "limit": slowPerServer}, every: seldom},
-		// midge tells of the busiest streams, and other servers of all.
+		// midge reports only the busiest streams; other servers report all.
 		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, every: seldom},
 	}
 }
@@ -36,7 +36,7 @@ func (p pace) due(now time.Time) map[string]any {
 	pages := make(map[string]any)
 	for page, q := range p {
 		rest := max(q.every, time.Duration(q.answered)*time.Second/answerRate)
-		if page == "STATSZ" { // by which it is known that a server is there
+		if page == "STATSZ" { // this page shows that a server is alive
 			rest = 0
 		}
 		if q.asked.IsZero() || now.Sub(q.asked) >= rest {
@@ -47,7 +47,7 @@ func (p pace) due(now time.Time) map[string]any {
 	return pages
 }
 
-// addSizes adds the sizes of answers.
+// addSizes adds the sizes of responses.
 func (p pace) addSizes(in *inbox) {
 	for page, bytes := range in.sizes {
 		if q := p[page]; q != nil {

@@ -27,7 +27,7 @@ type Survey interface {
 	Close()
 }
 
-// Source begins a survey. What servers answer is given to receive with the name of its page.
+// Source begins a survey. Each response is passed to receive with the name of its page.
 type Source func(receive func(page string, answer []byte)) (Survey, error)
 
 // Watcher receives the traces that accounts have a destination for, until stop is called.

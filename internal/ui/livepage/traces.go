@@ -72,7 +72,7 @@ type traced struct {
 	parts            map[string]*trace.Message // by hop, "" for the first server
 	collector        link.Collector
 	bytes            int        // of memory
-	view             *TraceView // nil until all servers have told of it
+	view             *TraceView // nil until all servers have reported it
 }
 
 // awaits reports whether a part belongs to this message and is missing. A program may send several
@@ -240,7 +240,7 @@ func (t *traces) writePage(page *bytes.Buffer, id string) error {
 	return tracepage.HTML(page, t.list[i].report())
 }
 
-// serveTrace answers with the page of a trace, for the frame of the live page.
+// serveTrace serves the page of a trace, for the frame of the live page.
 func (h *hub) serveTrace(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	l := h.loop

@@ -44,7 +44,7 @@ type ServerView struct {
 	Slow    int64   `json:"slow"` // slow consumers since the server's start
 	CPU     float64 `json:"cpu"`
 	Memory  int64   `json:"memory"`
-	Silent  int     `json:"silent"`  // seconds since it has answered, 0 if it answers
+	Silent  int     `json:"silent"`  // seconds since its last response, 0 if it is responding
 	Outside bool    `json:"outside"` // it belongs to another system account: only its link is known
 }
 

@@ -34,7 +34,7 @@ const (
 	refusalPatience = time.Second
 )
 
-// where answers the form.
+// where handles the form.
 type where struct {
 	trace Tracer
 	slots chan struct{}
@@ -42,7 +42,7 @@ type where struct {
 
 func newWhere(trace Tracer) *where { return &where{trace, make(chan struct{}, maxTraces)} }
 
-// ServeHTTP answers with the page of the trace, for the frame of the live page.
+// ServeHTTP serves the page of the trace, for the frame of the live page.
 func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var page bytes.Buffer
 	select {
@@ -62,7 +62,7 @@ func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-over:
 		case <-r.Context().Done():
-			return // without the answer, which a half-closed connection could still read
+			return // without the response, which a half-closed connection could still read
 		}
 	}
 	writeFramed(w, &page, err)

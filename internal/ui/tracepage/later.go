@@ -24,7 +24,7 @@ type laterStep struct {
 	Bad     bool
 }
 
-// laterSteps returns the lines, and how many are left out because a page has no room for them.
+// laterSteps returns the lines, and how many are left out because they do not fit on a page.
 func laterSteps(list []Later) (steps []laterStep, more int) {
 	shown := list[:min(len(list), MaxSteps)]
 	for i := range shown {

@@ -41,7 +41,7 @@ type step struct {
 	Visit   int    // that it is part of
 	Arrival bool   // at a server
 	Icon    string // what happened
-	Label   string // in the drawing, which has less room
+	Label   string // in the drawing, which has less space
 	Phrase  []word
 	Fault   *fault
 	Depth   int
