@@ -28,10 +28,10 @@ type account struct {
 	streamEnv *stream.Env   // of its streams
 
 	findDir sync.Once // finds dir
-	dir     string    // of its file streams; use folder
+	dir     string    // of its file streams; read it through directory
 
 	used                rpc.Meter
-	unreplicated        rpc.Meter // what the replicas of streams that are being restored will take
+	unreplicated        rpc.Meter // bytes that the other replicas of running restores will take
 	apiTotal, apiErrors atomic.Uint64
 
 	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
@@ -46,7 +46,7 @@ type account struct {
 	tiers   Tiers // nil for none; limits are those of R1 otherwise
 	streams map[string]*stream.Stream
 	offline map[string]error // streams that are not served, and why
-	foreign []string         // what is in the account's folder and not midge's, and why it is left alone
+	foreign []string         // entries of the account's directory that are not midge's, with the reason
 	subs    []*core.Subscription
 }
 
@@ -59,7 +59,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 	acc.streamEnv = &stream.Env{
 		Options: stream.Options{
 			FS: o.FS, Wall: o.Wall, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
-			Clustered: e.isClustered(), FullAddresses: o.FullAddresses, Lifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
+			Clustered: e.isClusterConfigured(), FullAddresses: o.FullAddresses, Lifecycle: o.Lifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, Halted: acc.reopenHalted,
@@ -68,38 +68,38 @@ func newAccount(e *Engine, ca *core.Account) *account {
 	return acc
 }
 
-// stream finds a stream, nil if there is none.
+// stream returns an open stream, or nil if there is none.
 func (acc *account) stream(name string) *stream.Stream {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
 	return acc.streams[name]
 }
 
-// registerStream makes a stream one of the account's.
+// registerStream adds an open stream to the account.
 func (acc *account) registerStream(s *stream.Stream) {
 	acc.mu.Lock()
 	acc.streams[s.Name] = s
 	acc.mu.Unlock()
-	acc.engine.standby.NoteStreams()
+	acc.engine.standby.noteStreams()
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		ce.allAssigned.Store(false)
 	}
 }
 
-// list returns the streams by name.
+// list returns the streams, sorted by name.
 func (acc *account) list() []*stream.Stream {
 	return slices.SortedFunc(slices.Values(acc.listUnsorted()), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// listUnsorted is list for what runs each second: sorting thousands of streams would take longest.
+// listUnsorted is like list, for work that runs every second: with thousands of streams, sorting would
+// dominate.
 func (acc *account) listUnsorted() []*stream.Stream {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
 	return slices.AppendSeq(make([]*stream.Stream, 0, len(acc.streams)), maps.Values(acc.streams))
 }
 
-// anyStream reports whether f is true of a stream. It does not sort as list does, which would
-// take longest where there are thousands.
+// anyStream reports whether f returns true for any stream. It avoids the cost of sorting them.
 func (acc *account) anyStream(f func(s *stream.Stream) bool) bool {
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
@@ -121,7 +121,7 @@ func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 	}
 }
 
-// Refuses implements stream.Host. In a tier a message counts once, whatever its number of copies. [J-25]
+// Refuses implements stream.Host. In a tier a message counts once, whatever its number of replicas. [J-25]
 // [JC-65]
 func (acc *account) Refuses(c *api.StreamConfig, size int64) *api.Error {
 	return acc.checkStorage(c, size, func(tier int) int64 {
@@ -149,7 +149,7 @@ func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func
 	return nil
 }
 
-// reservedHere adds up what streams on this server have reserved.
+// reservedHere returns the bytes that the account's streams on this server have reserved.
 func (acc *account) reservedHere(s api.Storage) int64 {
 	n := int64(0)
 	for _, st := range acc.listUnsorted() {
@@ -160,7 +160,7 @@ func (acc *account) reservedHere(s api.Storage) int64 {
 	return n
 }
 
-// stop ends the account's streams.
+// stop stops the account's streams and closes their stores.
 func (acc *account) stop() {
 	close(acc.quit)
 	acc.restores.Wait()
@@ -187,7 +187,7 @@ func (acc *account) stop() {
 	}
 }
 
-// usageHere returns what the account holds on this server in a tier, or in all for tier 0.
+// usageHere returns the account's usage on this server in a tier, or its total for tier 0.
 func (acc *account) usageHere(tier int) api.Usage {
 	stored, coming := acc.used.Here(tier), acc.unreplicated.Here(tier)
 	for i := range stored {
@@ -203,7 +203,7 @@ func (acc *account) usageHere(tier int) api.Usage {
 }
 
 // NoteRefused implements stream.Host.
-func (acc *account) NoteRefused(why error) { acc.engine.reserve.Refuse(why) }
+func (acc *account) NoteRefused(why error) { acc.engine.reserve.noteRefused(why) }
 
 // serve subscribes to $JS.API.> in the account itself; see ignoreRequest.
 func (acc *account) serve() error {
@@ -217,11 +217,11 @@ func (acc *account) serve() error {
 	return nil
 }
 
-// newStream makes a new stream, which has a folder, if it needs one, and no store yet.
+// newStream returns a new stream without a store. It has a directory if it needs one.
 func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 	dir := ""
-	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 { // copies have to find what they had
-		if r := acc.engine.reserve; r.IsFull() && (cfg.Replicas <= 1 || !r.Takes(newReplicaBytes)) {
+	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 { // replicas are kept on disk, whatever their storage
+		if r := acc.engine.reserve; r.isFull() && (cfg.Replicas <= 1 || !r.claimSpace(newReplicaBytes)) {
 			return nil, errDiskFull
 		}
 		var err error

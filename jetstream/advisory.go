@@ -7,14 +7,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
-// advise publishes an event, if somebody listens; see advisory.Publish.
+// advise publishes an advisory if it has a subscriber; see events.Publish.
 func (e *Engine) advise(p *core.Publisher, ca *core.Account, subj, typ string, body func(events.Advisory) any) {
 	if err := events.Publish(p, ca, e.opts.Domain, subj, typ, body); err != nil {
 		e.log.Errorf("JetStream event %s: %v", subj, err)
 	}
 }
 
-// audit publishes the call in the caller's account.
+// audit publishes the API audit advisory for the request, in the client's account.
 func (r *request) audit(response []byte) {
 	r.engine.advise(r.publish, r.core, events.AdvisoryPrefix+"API", "advisory.v1.api_audit", func(ev events.Advisory) any {
 		client := r.info

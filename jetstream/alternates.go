@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// listAlternates returns a stream and its mirrors in the account, those in the caller's cluster first. It
+// listAlternates returns a stream and its mirrors in the account, those in the client's cluster first. It
 // returns nil for a stream without mirrors, and on a standalone server. [JC-16]
 func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 	ce := r.engine.cluster.Load()

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// createConsumer answers CONSUMER.CREATE and its older form. [J-31]
+// createConsumer handles CONSUMER.CREATE and its older form. [J-31]
 func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	q, err := api.ParseConsumerCall(r.tokens, r.payload, r.engine.opts.Strict)
 	if err != nil {
@@ -46,7 +46,7 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 			s.RequireCommit()
 		}
 	}, func() {
-		r.account.addCluster(s, resp.ConsumerInfo)
+		r.account.addClusterInfo(s, resp.ConsumerInfo)
 		if q.Config.DeliverSubject != "" || r.engine.opts.AwaitInterest == nil {
 			r.respond(resp, err) // before the first delivery
 		}
@@ -60,7 +60,7 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	return err
 }
 
-// createConsumer makes or updates a consumer, on the stream's goroutine.
+// createConsumer creates or updates a consumer, on the stream's goroutine.
 func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	cfg := &q.Config
 	feeding := prepareFeed(s, q)
@@ -87,7 +87,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	if q.Action == api.UpdateOnly {
 		return nil, api.ErrConsumerDoesNotExist
 	}
-	if r := acc.engine.reserve; s.Dir != "" && r.IsFull() && !r.Takes(newConsumerBytes) {
+	if r := acc.engine.reserve; s.Dir != "" && r.isFull() && !r.claimSpace(newConsumerBytes) {
 		return nil, api.ErrInsufficientResources
 	}
 	if err := acc.admitConsumer(s, q.Name, cfg); err != nil {
@@ -116,7 +116,7 @@ func (acc *account) consumerEnv(s *stream.Stream) api.ConsumerEnv {
 	}
 }
 
-// MaxAckPending implements Host.
+// MaxAckPending implements stream.Host.
 func (acc *account) MaxAckPending(c *api.StreamConfig) int {
 	l, _ := acc.limitsOf(c.Replicas)
 	server, account := acc.engine.opts.Limits.MaxAckPending, l.MaxAckPending
@@ -126,8 +126,7 @@ func (acc *account) MaxAckPending(c *api.StreamConfig) int {
 	return server
 }
 
-// changeConsumer handles a create call for a consumer that already exists.
-// [jetstream-consumers.md 4]
+// changeConsumer handles a create request for a consumer that already exists. [jetstream-consumers.md 4]
 func changeConsumer(s *stream.Stream, c *consumer.Consumer, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	next := q.Config
 	next.PauseUntil = c.Config().PauseUntil
@@ -152,7 +151,8 @@ func (acc *account) admitConsumer(s *stream.Stream, name string, cfg *api.Consum
 	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
 }
 
-// admitsAnotherConsumer reports whether max_consumers allows a stream this consumer beside so many others.
+// admitsAnotherConsumer reports whether max_consumers allows a stream this consumer in addition to the given
+// number of others.
 func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerConfig, others int) bool {
 	limit := s.Config().MaxConsumers
 	if limit <= 0 {
@@ -179,8 +179,7 @@ func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	return cfg.CheckWorkQueue(others)
 }
 
-// consumer finds the consumer that the call names, and runs fn with it on the
-// stream's goroutine.
+// consumer finds the consumer that the request names, and runs fn with it on the stream's goroutine.
 func (r *request) consumer(fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
 	return r.consumerBy((*stream.Stream).Call, fn)
 }
@@ -208,19 +207,19 @@ func (r *request) consumerBy(run func(*stream.Stream, func()) error, fn func(s *
 	return err
 }
 
-// consumerInfo answers CONSUMER.INFO.
+// consumerInfo handles CONSUMER.INFO.
 func consumerInfo(r *request, resp *api.ConsumerResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
 	return r.consumerBy((*stream.Stream).Inspect, func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		resp.ConsumerInfo = c.Info()
-		r.account.addCluster(s, resp.ConsumerInfo)
+		r.account.addClusterInfo(s, resp.ConsumerInfo)
 		return nil
 	})
 }
 
-// deleteConsumer answers CONSUMER.DELETE.
+// deleteConsumer handles CONSUMER.DELETE.
 func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
@@ -234,23 +233,23 @@ func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 	})
 }
 
-// pageRequest is the body of a call that asks for a page.
+// pageRequest is the body of a paged request.
 type pageRequest struct {
 	Offset int `json:"offset"`
 }
 
-// consumerNames answers CONSUMER.NAMES.
+// consumerNames handles CONSUMER.NAMES.
 func consumerNames(r *request, resp *api.ConsumerNamesResponse) *api.Error {
 	resp.Consumers = []string{}
 	return r.consumers(&resp.Paged, api.NamesPage, func(_ *stream.Stream, c *consumer.Consumer) { resp.Consumers = append(resp.Consumers, c.Name()) })
 }
 
-// consumerList answers CONSUMER.LIST. In a cluster an unknown stream has an empty list. [JC-21]
+// consumerList handles CONSUMER.LIST. In a cluster, an unknown stream yields an empty list. [JC-21]
 func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
 	resp.Consumers = []*api.ConsumerInfo{}
 	err := r.consumers(&resp.Paged, api.ListPage, func(s *stream.Stream, c *consumer.Consumer) {
 		i := c.Info()
-		r.account.addCluster(s, i)
+		r.account.addClusterInfo(s, i)
 		i.Config = c.Config()
 		resp.Consumers = append(resp.Consumers, i)
 	})
@@ -260,7 +259,7 @@ func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
 	return err
 }
 
-// consumers calls fn for each consumer of the page that is asked for.
+// consumers calls fn for each consumer of the requested page.
 func (r *request) consumers(page *api.Paged, size int, fn func(s *stream.Stream, c *consumer.Consumer)) *api.Error {
 	var q pageRequest
 	if err := r.decodeOptional(&q); err != nil {
@@ -283,7 +282,7 @@ func (r *request) consumers(page *api.Paged, size int, fn func(s *stream.Stream,
 	return nil
 }
 
-// pauseConsumer answers CONSUMER.PAUSE. [J-104]
+// pauseConsumer handles CONSUMER.PAUSE. [J-104]
 func pauseConsumer(r *request, resp *api.PauseResponse) *api.Error {
 	var q api.PauseRequest
 	if err := r.decodeOptional(&q); err != nil {
@@ -301,7 +300,7 @@ func pauseConsumer(r *request, resp *api.PauseResponse) *api.Error {
 	})
 }
 
-// unpinConsumer answers CONSUMER.UNPIN.
+// unpinConsumer handles CONSUMER.UNPIN.
 func unpinConsumer(r *request, _ *api.SuccessResponse) *api.Error {
 	var q api.UnpinRequest
 	if err := api.Decode(r.payload, &q, false); err != nil && len(r.payload) > 0 {
@@ -322,7 +321,7 @@ func unpinConsumer(r *request, _ *api.SuccessResponse) *api.Error {
 	})
 }
 
-// resetConsumer answers CONSUMER.RESET. If the consumer does not exist, there is no reply.
+// resetConsumer handles CONSUMER.RESET. If the consumer does not exist, there is no response.
 func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 	var q api.ResetRequest
 	if !api.Empty(r.payload) {
@@ -339,7 +338,7 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 		seq, err := resetTo(r, s, c, q.Seq)
 		if err == nil {
 			resp.ConsumerInfo, resp.ResetSeq = c.Info(), seq
-			r.account.addCluster(s, resp.ConsumerInfo)
+			r.account.addClusterInfo(s, resp.ConsumerInfo)
 		}
 		return err
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// getMsg answers STREAM.MSG.GET. [J-15]
+// getMsg handles STREAM.MSG.GET. [J-15]
 func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	r.quiet = true
 	var q api.MsgGetRequest
@@ -32,7 +32,7 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 		return api.ErrStreamNotFound
 	}
 	if err := store.ReadFailure(failed); err != nil {
-		return api.ErrStreamGeneralError.With(err) // damaged must not look like deleted [J-66]
+		return api.ErrStreamGeneralError.With(err) // a damaged message must not look deleted [J-66]
 	}
 	if failed != nil {
 		return api.ErrNoMessageFound
@@ -44,7 +44,7 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	return nil
 }
 
-// deleteMsg answers STREAM.MSG.DELETE. [jetstream-api.md 6.4]
+// deleteMsg handles STREAM.MSG.DELETE. [jetstream-api.md 6.4]
 func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 	var q api.MsgDeleteRequest
 	if err := r.decodeRequired(&q); err != nil {

@@ -22,7 +22,7 @@ const maxRestores = 16
 
 var errTooManyRestores = fmt.Errorf("the account has %d restores running: wait for one to end", maxRestores)
 
-// restoreStream answers STREAM.RESTORE: the client sends the chunks. [J-121]
+// restoreStream handles STREAM.RESTORE: the client sends the chunks. [J-121]
 func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	var q api.RestoreRequest
 	if err := r.decodeRequired(&q); err != nil {
@@ -72,19 +72,19 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	return nil
 }
 
-// restore makes a stream of an archive that a client sends.
+// restore creates a stream from an archive that a client sends.
 type restore struct {
 	engine   *Engine
 	account  *account
 	config   *api.StreamConfig
-	servers  []string // that get a replica, this one first
+	servers  []string // the servers that get a replica, this one first
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
 	written  core.Position // of the stream once it is served
 }
 
-// run reads the archive and answers the last chunk with the result.
+// run reads the archive and responds to the last chunk with the result.
 func (rs *restore) run() {
 	p := rs.engine.broker.NewPublisher(core.KindJetStream)
 	rs.receiver.Publisher = p
@@ -154,7 +154,7 @@ func (rs *restore) build(info *api.StreamInfo) error {
 	return nil
 }
 
-// commit makes a complete stream one of the account's, if that still has room for it.
+// commit adds the complete stream to the account, if the account still has space for it.
 func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	acc := rs.account
 	acc.change.Lock()
@@ -181,8 +181,8 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	return nil
 }
 
-// admit checks the configuration as a create does. It is called before the upload and after it,
-// since other streams, and other limits, may have come in between.
+// admit checks the configuration as a create does. It is called before the upload and after it, since streams
+// may have been created and limits changed in between.
 func (rs *restore) admit(c *api.StreamConfig) *api.Error {
 	if err := rs.account.admitNew(c, false); err != nil {
 		return err
@@ -207,8 +207,7 @@ func (rs *restore) awaitReplicas() {
 	}
 }
 
-// reserveName keeps a name for a stream that is being restored, and reports whether it
-// was free.
+// reserveName reserves a name for a stream that is being restored, and reports whether it was free.
 func (acc *account) reserveName(name string) bool {
 	acc.change.Lock()
 	defer acc.change.Unlock()
@@ -234,7 +233,7 @@ func (rs *restore) undo(s *stream.Stream) error {
 	return rs.account.discardStream(s)
 }
 
-// markIncomplete notes on disk that the stream is not complete: after a crash it is removed.
+// markIncomplete marks the stream as incomplete on disk, so that it is removed after a crash.
 func (rs *restore) markIncomplete(s *stream.Stream) error {
 	if s.Dir == "" {
 		return nil
@@ -242,7 +241,7 @@ func (rs *restore) markIncomplete(s *stream.Stream) error {
 	return metafile.Write(rs.engine.opts.FS, s.Dir, layout.RestoringFile, nil)
 }
 
-// serve saves and starts a stream that has all its messages. t.change is held.
+// serve saves and starts a stream that has all its messages. change is held.
 func (rs *restore) serve(s *stream.Stream) error {
 	acc := rs.account
 	if err := s.Save(rs.config); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// snapshotStream answers STREAM.SNAPSHOT, and then sends the archive. [J-120]
+// snapshotStream handles STREAM.SNAPSHOT, and then sends the archive. [J-120]
 func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	var q api.SnapshotRequest
 	if err := r.decodeRequired(&q); err != nil {
@@ -35,7 +35,7 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 			return
 		}
 		for _, c := range s.VisibleConsumers() {
-			sn.contents.Consumers = append(sn.contents.Consumers, archived(c))
+			sn.contents.Consumers = append(sn.contents.Consumers, archiveConsumer(c))
 		}
 	})
 	if failed != nil {
@@ -48,13 +48,13 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	return nil
 }
 
-// archived returns a snapshot of a consumer. Call it on the stream's goroutine.
-func archived(c *consumer.Consumer) backup.Consumer {
+// archiveConsumer returns a snapshot of a consumer. Call it on the stream's goroutine.
+func archiveConsumer(c *consumer.Consumer) backup.Consumer {
 	m, st := c.Meta(), c.State().Clone()
 	return backup.Consumer{Name: m.Name, Created: m.Created, Start: m.Start, Resume: m.Resume, Config: m.Config, State: &st}
 }
 
-// snapshot is an archive of a stream on its way to a client.
+// snapshot is a stream's archive that is being sent to a client.
 type snapshot struct {
 	engine   *Engine
 	stream   *stream.Stream

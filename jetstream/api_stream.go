@@ -22,7 +22,7 @@ func (acc *account) env(replicas int) *api.StreamEnv {
 	}
 }
 
-// createStream answers STREAM.CREATE. [J-11]
+// createStream handles STREAM.CREATE. [J-11]
 func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	var q api.StreamRequest
 	if err := r.decode(&q); err != nil {
@@ -49,9 +49,10 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	if made {
-		defer r.adviseStream(q.Name, "CREATED", "create") // which the stream itself may store
+		defer r.adviseStream(q.Name, "CREATED", "create") // last, since the stream itself may store the advisory
 	}
-	// Not under change: the other servers need theirs to make a copy, and may be creating streams too.
+	// Wait without holding change: the other servers need their own lock to create a replica, and may be
+	// creating streams too.
 	if rep := acc.replica(s); rep != nil && !acc.awaitServed(rep) {
 		return api.ErrStreamCreate.With(errNoResponse)
 	}
@@ -64,7 +65,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	return s.Describe(&resp.StreamInfo, nil, nil)
 }
 
-// findOrAddStream returns the stream that a request describes, and whether it was made for it.
+// findOrAddStream returns the stream that a request describes, and whether it had to be created.
 func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string) (s *stream.Stream, made bool, err *api.Error) {
 	acc.change.Lock()
 	defer acc.change.Unlock()
@@ -99,8 +100,8 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string) (s *
 	return s, false, nil
 }
 
-// admitNew fills in the defaults of a stream that is created or restored, and returns an error if
-// its configuration is invalid or the account or the server has no room for it.
+// admitNew fills in the defaults of a stream that is created or restored, and returns an error if its
+// configuration is invalid or the account or the server has no space for it.
 func (acc *account) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
 	if err := cmp.Or(acc.admitToAccount(c), acc.admitToServer(c, &api.StreamConfig{})); err != nil {
 		return err
@@ -108,8 +109,8 @@ func (acc *account) admitNew(c *api.StreamConfig, pedantic bool) *api.Error {
 	return c.Prepare(acc.env(c.Replicas), pedantic)
 }
 
-// admitAssigned is admitToAccount on the meta leader, which lists one stream at a time. The servers
-// that create streams at the same moment do not know of each other's.
+// admitAssigned is admitToAccount on the meta leader, which assigns one stream at a time. Servers that create
+// streams concurrently do not see each other's new streams.
 func (e *Engine) admitAssigned(account string, c *api.StreamConfig) *api.Error {
 	if acc := e.account(account); acc != nil {
 		return acc.admitToAccount(c)
@@ -117,7 +118,7 @@ func (e *Engine) admitAssigned(account string, c *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// admitToAccount returns an error if the account has no room for another stream.
+// admitToAccount returns an error if the account has no space for another stream.
 func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
 	l, streams, err := acc.tier(c.Replicas)
 	if err != nil {
@@ -212,8 +213,8 @@ func (acc *account) overlaps(c *api.StreamConfig) (yes bool) {
 	return yes
 }
 
-// addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that
-// get a copy. [J-63]
+// addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that get a
+// replica. [J-63]
 func (acc *account) addStream(c *api.StreamConfig, servers []string) (*stream.Stream, *api.Error) {
 	if acc.overlaps(c) {
 		return nil, api.ErrStreamSubjectOverlap
@@ -247,8 +248,8 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string) (*stream.St
 	return s, nil
 }
 
-// assignNew records a stream that is created or restored in the meta group, whose leader checks the
-// account's limits once more. With several servers it then grows to those replicas.
+// assignNew records a stream that is created or restored in the meta group, whose leader checks the account's
+// limits once more. If servers has more than one, the stream is then scaled up to them.
 func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
 	if acc.engine.cluster.Load() == nil {
 		return nil
@@ -263,8 +264,8 @@ func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []s
 	return err
 }
 
-// updateStream answers STREAM.UPDATE. Like the reference, it checks last that the names in the
-// subject and the body match. [J-12]
+// updateStream handles STREAM.UPDATE. Like nats-server, it checks last that the names in the subject and the
+// body match. [J-12]
 func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	var q api.StreamRequest
 	if err := r.decode(&q); err != nil {
@@ -324,7 +325,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 		return err
 	}
 	err := s.ForgetSources(next)
-	if err == nil && acc.replica(s) == nil { // replicas save it once it is agreed on
+	if err == nil && acc.replica(s) == nil { // replicas save it once it is committed
 		err = s.Save(next)
 	}
 	if err != nil {
@@ -345,7 +346,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 	}
 	if acc.replica(s) == nil {
 		err = s.Resubscribe()
-	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil { // between two leaders there are none
+	} else if gone := s.Inspect(func() { err = s.Resubscribe() }); gone != nil { // during an election there are no subscriptions
 		err = gone
 	}
 	if err != nil {
@@ -355,7 +356,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 	return nil
 }
 
-// deleteStream answers STREAM.DELETE. [J-14] [J-48]
+// deleteStream handles STREAM.DELETE. [J-14] [J-48]
 func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
@@ -365,7 +366,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 		return err
 	}
 	acc := r.account
-	acc.change.Lock() // a stream that begins or ends its group is closed for a moment
+	acc.change.Lock() // a stream is briefly closed while its group is bootstrapped or dissolved
 	defer acc.change.Unlock()
 	s, err := r.stream(2)
 	if err != nil {
@@ -385,7 +386,7 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	return nil
 }
 
-// removeStream ends a stream and deletes all of it.
+// removeStream stops a stream and deletes its consumers and files.
 func (acc *account) removeStream(s *stream.Stream) error {
 	if rep := acc.replica(s); rep == nil || rep.Leadership().Leads {
 		s.StopSources()
@@ -410,7 +411,7 @@ func (acc *account) removeStream(s *stream.Stream) error {
 	return acc.discardStream(s)
 }
 
-// purgeStream answers STREAM.PURGE. [J-14] [jetstream-api.md 6.3]
+// purgeStream handles STREAM.PURGE. [J-14] [jetstream-api.md 6.3]
 func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	var q api.PurgeRequest
 	if err := r.decodeOptional(&q); err != nil {

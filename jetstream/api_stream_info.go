@@ -6,7 +6,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// findNames returns the sorted names of the streams that a call asks for, and where its page begins.
+// findNames returns the sorted names of the streams that match a request, and the offset of its page.
 func (r *request) findNames() (names []string, offset int, err *api.Error) {
 	var q api.ListRequest
 	if err := r.decodeOptional(&q); err != nil {
@@ -22,7 +22,7 @@ func (r *request) findNames() (names []string, offset int, err *api.Error) {
 	return names, q.Offset, nil
 }
 
-// streamNames answers STREAM.NAMES. [J-6]
+// streamNames handles STREAM.NAMES. [J-6]
 func streamNames(r *request, resp *api.StreamNamesResponse) *api.Error {
 	all, offset, err := r.findNames()
 	if err != nil {
@@ -35,7 +35,7 @@ func streamNames(r *request, resp *api.StreamNamesResponse) *api.Error {
 	return nil
 }
 
-// streamList answers STREAM.LIST.
+// streamList handles STREAM.LIST.
 func streamList(r *request, resp *api.StreamListResponse) *api.Error {
 	all, offset, err := r.findNames()
 	if err != nil {
@@ -43,7 +43,7 @@ func streamList(r *request, resp *api.StreamListResponse) *api.Error {
 	}
 	from, to := resp.Cut(len(all), offset, api.ListPage)
 	resp.Streams = []*api.StreamInfo{}
-	list, missing := r.account.listAll(all[from:to])
+	list, missing := r.account.listEntries(all[from:to])
 	resp.Streams, resp.Missing = append(resp.Streams, list...), missing
 	r.account.mu.RLock()
 	defer r.account.mu.RUnlock()
@@ -58,7 +58,7 @@ func streamList(r *request, resp *api.StreamListResponse) *api.Error {
 	return nil
 }
 
-// streamInfo answers STREAM.INFO. [J-13]
+// streamInfo handles STREAM.INFO. [J-13]
 func streamInfo(r *request, resp *api.StreamInfoResponse) *api.Error {
 	var q api.StreamInfoRequest
 	if err := r.decodeOptional(&q); err != nil {

@@ -21,13 +21,13 @@ type backlog struct {
 
 // addBusiest adds the streams with the largest backlogs to a page. The others are left out: there
 // may be thousands, and the page is polled every few seconds.
-func addBusiest(p *api.Jsz, tenants []*account, most int) {
+func addBusiest(p *api.Jsz, accounts []*account, most int) {
 	var all []backlog
-	for _, acc := range tenants {
+	for _, acc := range accounts {
 		for _, s := range acc.list() {
 			b := backlog{account: acc, stream: s}
 			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.waiting = s.Backlog() }) != nil {
-				continue // it is gone
+				continue // it was closed
 			}
 			all = append(all, b)
 		}
@@ -46,7 +46,7 @@ func addBusiest(p *api.Jsz, tenants []*account, most int) {
 	}
 }
 
-// describe returns the stream with its busiest consumers, nil if it is gone.
+// describe returns the stream with its busiest consumers, nil if it was closed.
 func (b *backlog) describe() *api.StreamDetail {
 	d := b.account.streamDetail(b.stream, api.JszOptions{})
 	if d == nil || b.stream.Inspect(func() {

@@ -20,16 +20,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// If cluster_size is set, all servers of a system serve streams and keep one list of them
-// (jetstream/internal/cluster). The leader of the list decides where a new stream goes, and checks that no
-// two streams have a name or subject in common; the servers that have the stream do the rest.
+// If cluster_size is set, all servers of a system serve streams and form a meta group, which records the
+// stream assignments (jetstream/internal/cluster). The meta leader places new streams, and ensures that no two
+// streams share a name or a subject. The servers that a stream is assigned to do the rest.
 
-// clusterEngine is this server's part in that.
+// clusterEngine is the clustered half of the Engine. Only the cluster*.go files use it; the others call
+// Engine.clustered and the methods that those files declare.
 type clusterEngine struct {
 	engine      *Engine
 	node        *cluster.Node
 	assignments meta.Assignments
-	subjects    stream.SubjectIndex // of those streams
+	subjects    stream.SubjectIndex // of the assigned streams
 	rpc         *rpc.Endpoint
 	reconciler  reconcile.Loop
 	replicas    replica.Registry
@@ -43,8 +44,8 @@ type clusterEngine struct {
 
 	heldReads heldReads
 	repeater  *rpc.Repeater
-	work      func(r *request)                      // answers a call; a field, since the calls use it
-	serve     func(p *core.Publisher, f *forwarded) // the same for one that is handed over
+	work      func(r *request)                      // request.handle; a field, to avoid an initialization cycle with endpoints
+	serve     func(p *core.Publisher, f *forwarded) // Engine.serveForwarded, likewise
 
 	// lostMeta is set if the server has started without the meta group's files, and was no standby: the
 	// streams of a standby never replace others.
@@ -57,23 +58,23 @@ type clusterEngine struct {
 
 	elsewhere    rpc.StoredElsewhere
 	held         atomic.Bool  // see holdsStreams
-	opening      atomic.Bool  // held streams are not open yet: new copies wait
+	opening      atomic.Bool  // the held streams are not open yet, so new replicas wait
 	caughtUp     atomic.Bool  // see healthTimeout
-	allAssigned  atomic.Bool  // all streams here were in the list, and neither has changed since
+	allAssigned  atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
 	draining     atomic.Bool  // in lame duck mode
-	heldRequests atomic.Int64 // calls that wait for a leader
-	leaderSeen   atomic.Int64 // when the list had a leader last, Unix nanoseconds
+	heldRequests atomic.Int64 // requests that wait for a leader
+	leaderSeen   atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
 }
 
-// What servers ask of each other.
+// Methods of requests between servers.
 const (
-	serveMethod    = "serve"    // a call of the API: forwarded
-	describeMethod = "describe" // about streams: describeRequest
+	serveMethod    = "serve"    // an API request; the body is forwarded
+	describeMethod = "describe" // stream infos; the body is a describeRequest
 )
 
 // startCluster joins the other servers, or begins to wait for them.
 func (e *Engine) startCluster() error {
-	if !e.isClustered() {
+	if !e.isClusterConfigured() {
 		return nil
 	}
 	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
@@ -85,7 +86,7 @@ func (e *Engine) startCluster() error {
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
 		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: ce.describePlace,
-		Store:    file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.IsFull},
+		Store:    file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
 		Unsynced: !e.opts.SyncAlways,
 		Send:     ce.rpc.SendGroups,
 		Tell:     func(m []byte) { ce.rpc.Send(rpc.All, m) },
@@ -107,10 +108,10 @@ func (e *Engine) startCluster() error {
 	}
 	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, Blocks: ce.regroup.BlocksStream, Admit: e.admitAssigned}
 	ce.placer.Recall(ce.node)
-	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.Former() == ""
+	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.formerLeader() == ""
 	e.cluster.Store(ce)
 	ce.leaderSeen.Store(time.Now().UnixNano())
-	if leader := e.standby.Former(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
+	if leader := e.standby.formerLeader(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
 		ce.held.Store(true)
 		ce.opening.Store(true)
 		ce.workers.Go("jetstream held streams", func() { ce.serveHeldStreams(leader) })
@@ -122,8 +123,8 @@ func (e *Engine) startCluster() error {
 	return nil
 }
 
-// leaveServers hands over the list and leaves the others. No calls are sent afterwards.
-func (ce *clusterEngine) leaveServers() {
+// leaveCluster transfers the meta leadership and leaves the cluster. No requests are sent afterwards.
+func (ce *clusterEngine) leaveCluster() {
 	ce.engine.broker.SetStreams(nil)
 	ce.reconciler.Stop()
 	if err := ce.node.Close(); err != nil {
@@ -138,7 +139,7 @@ func (ce *clusterEngine) leaveServers() {
 func (ce *clusterEngine) describePlace() cluster.Place {
 	e := ce.engine
 	st, c := e.stats(), e.Capacity()
-	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTag: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.IsFull()}
+	p := cluster.Place{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTag: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
 	p.Memory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
 	p.File = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, acc := range e.accountList() {
@@ -152,7 +153,7 @@ func (ce *clusterEngine) describePlace() cluster.Place {
 	return p
 }
 
-// serveRPC handles another server's call.
+// serveRPC handles another server's request.
 func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.Error) {
 	switch c.What {
 	case serveMethod:
@@ -187,17 +188,17 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 	return nil, api.ErrBadRequest
 }
 
-// respondWith decodes the body of a call and passes it to answer.
-func respondWith[Q, A any](c *rpc.Request, answer func(q *Q) (A, *api.Error)) (any, *api.Error) {
+// respondWith decodes the body of a request and passes it to handle.
+func respondWith[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)) (any, *api.Error) {
 	q := new(Q)
 	if err := c.Read(q); err != nil {
 		return nil, err
 	}
-	return answer(q)
+	return handle(q)
 }
 
-// assign records in the list that a stream is here, with a configuration. It is refused if another
-// stream has the same name or a subject in common. A standalone server has no list.
+// assign records in the meta group that a stream with configuration c is on this server. It fails if another
+// stream has the same name or an overlapping subject. On a standalone server it does nothing.
 func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
@@ -206,12 +207,12 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	entry, offered := meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}, true
 	if a := ce.assignments.Live(acc.name, s.Name); a != nil && a.ID == entry.ID {
 		entry, offered = *a.Record, false
-	} else if rep := acc.replica(s); rep != nil { // the list has been replaced
+	} else if rep := acc.replica(s); rep != nil { // the meta group was replaced and lacks the assignment
 		entry.Group, entry.Identity = rep.Group(), s.FileStore().Identity()
 		for _, c := range rep.Progress() {
 			entry.Members = append(entry.Members, c.Server)
 		}
-		slices.Sort(entry.Members) // each copy offers the same
+		slices.Sort(entry.Members) // every replica offers the same members
 		entry.Members = slices.Compact(entry.Members)
 	}
 	return ce.registrar.Assign(acc.name, &entry, c, offered)
@@ -239,7 +240,7 @@ func (ce *clusterEngine) maintain() {
 		}
 		ce.elsewhere.Publish(ce.rpc, stored, ce.node.State().Others(ce.engine.opts.ServerName))
 		ce.obstacles.Store(new(ce.listObstacles()))
-		ce.engine.metaProblems() // notes when there was a leader
+		ce.engine.metaProblems() // updates leaderSeen
 		for _, rep := range ce.replicas.All() {
 			ce.maintainReplica(rep)
 		}
@@ -251,7 +252,7 @@ func (ce *clusterEngine) maintain() {
 			ce.retryPending()
 		}
 		wasCurrent = current
-		if current && !ce.caughtUp.Load() && !ce.opening.Load() && ce.reconciler.IsSettled() { // only here are all copies known to be open
+		if current && !ce.caughtUp.Load() && !ce.opening.Load() && ce.reconciler.IsSettled() { // only here are all replicas known to be open
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
 		}
 		ce.placer.Remember(ce.node)
@@ -265,8 +266,8 @@ func (ce *clusterEngine) offerStreams() {
 	}
 }
 
-// offerStream adds a stream to the list if it is missing there. If the list refuses it, the stream
-// is taken offline.
+// offerStream assigns a local stream that the meta group lacks. If the meta leader refuses it, the stream is
+// taken offline.
 func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	account := s.Env.Account.Name()
 	acc := ce.engine.account(account)
@@ -278,7 +279,7 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 		return
 	}
 	ce.allAssigned.Store(false)
-	// A copy without a leader speaks for its stream too: the others may have lost their disks. [JC-95]
+	// A replica without a leader offers its stream too: the others may have lost their disks. [JC-95]
 	if !acc.leads(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
 		return
 	}
@@ -289,15 +290,15 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	}
 	err := acc.assign(s, s.Config())
 	if err == nil || !err.IsTaken() {
-		return // it is listed, or will be offered again
+		return // it is assigned, or will be offered again
 	}
 	acc.takeOffline(s.Name, errors.Join(errTaken, acc.closeStream(s)))
 }
 
-// renewInMemory recreates, empty, a memory stream that was lost when this server stopped: its name
+// recreateInMemory recreates, empty, a memory stream that was lost when this server stopped: its name
 // would stay taken otherwise. A stream with interest retention is deleted instead, since its consumers
 // are lost too and what is published without them would be dropped. change is held.
-func (acc *account) renewInMemory(a *meta.Assignment) error {
+func (acc *account) recreateInMemory(a *meta.Assignment) error {
 	err := acc.engine.cluster.Load().registrar.Unassign(acc.name, a.StreamConfig.Name, a.ID, "")
 	if err == nil && a.StreamConfig.Retention != api.InterestRetention {
 		_, err = acc.addStream(a.StreamConfig, nil)
@@ -308,8 +309,7 @@ func (acc *account) renewInMemory(a *meta.Assignment) error {
 	return nil // not a nil *api.Error
 }
 
-// findConflict returns why a stream of this server must not be served beside those that are in the
-// list, nil if it may.
+// findConflict returns an error if a local stream conflicts with an assigned one, and must not be served.
 func (acc *account) findConflict(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil || ce.succeeds(acc.name, s) {
@@ -325,12 +325,15 @@ func (acc *account) findConflict(s *stream.Stream) error {
 
 var errTaken = errors.New("another server of this system has a stream with the same name, or with a subject in common: move this one's directory away, or delete the other stream, and restart this server")
 
-// isClustered reports whether this server has streams together with others.
-func (e *Engine) isClustered() bool { return e.opts.ClusterSize > 0 || e.opts.CountServers != nil }
+// isClusterConfigured reports whether the server is configured for a cluster. Unlike Engine.clustered, it holds before
+// Start.
+func (e *Engine) isClusterConfigured() bool {
+	return e.opts.ClusterSize > 0 || e.opts.CountServers != nil
+}
 
-// listUnassignedStreams adds a stream to the list before it is served, if the list is in use and lacks it.
-// So of several servers that have taken over copies of one stream, only one serves it.
-func (acc *account) listUnassignedStreams(s *stream.Stream) error {
+// assignRecovered assigns a recovered stream before it is served, if there is a meta leader and the
+// stream has no assignment. So if several servers have migrated replicas of one stream, only one serves it.
+func (acc *account) assignRecovered(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil || acc.assignment(s.Name) != nil && !ce.succeeds(acc.name, s) {
 		return nil
@@ -348,8 +351,8 @@ func (acc *account) listUnassignedStreams(s *stream.Stream) error {
 // streams with the same names as the server it stood by for, whose streams win: it waits for them.
 func (ce *clusterEngine) holdsStreams() bool { return ce.held.Load() }
 
-// serveHeldStreams serves the streams that were held back, once there is a list and it has the
-// streams of the former leader, if there was one.
+// serveHeldStreams serves the streams that were held back, once the meta group exists and has the streams of
+// the former leader, if there was one.
 func (ce *clusterEngine) serveHeldStreams(leader string) {
 	e := ce.engine
 	if !ce.node.AwaitMeta(leader, ce.stop) {
@@ -370,13 +373,13 @@ func (ce *clusterEngine) serveHeldStreams(leader string) {
 	ce.retryPending()
 }
 
-// closeStream ends a stream and leaves all of it on disk.
+// closeStream stops a stream and closes its store. Its files stay.
 func (acc *account) closeStream(s *stream.Stream) error {
 	acc.stopStream(s)
 	return s.Messages.Close()
 }
 
-// stopStream ends a stream and leaves its store open.
+// stopStream stops a stream and leaves its store open.
 func (acc *account) stopStream(s *stream.Stream) {
 	acc.leaveGroup(s, false)
 	s.StopSources()
@@ -384,7 +387,7 @@ func (acc *account) stopStream(s *stream.Stream) {
 	s.EndPulls()
 	s.Stop()
 	for _, c := range s.SortedConsumers() {
-		c.Close() // other servers would go on sending pulls here
+		c.Close() // other servers would keep sending pulls here
 	}
 	s.ReturnQuota()
 	acc.mu.Lock()

@@ -16,11 +16,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Every server with streams receives every API call, and exactly one answers: the server that has
-// the stream for a call about a stream, and the leader of the list for all others. [JC-20] [JC-21]
+// Every JetStream server receives every API request, and exactly one responds: the stream's server or leader
+// for a request about a stream, and the meta leader for all others. [JC-20] [JC-21]
 
-// streamToken returns the name of the stream that a call is about, "" for one about the
-// account.
+// streamToken returns the name of the stream that a request is about, "" for one about the account.
 func (r *request) streamToken() string {
 	switch {
 	case r.About != "":
@@ -35,8 +34,8 @@ func (r *request) streamToken() string {
 	return r.tokens[2]
 }
 
-// claim reports whether this server answers a call, and with which error if that is known already.
-// The server where the call came in repeats it, in case none answers. [JC-23]
+// claim reports whether this server responds to a request, and with which error if that is already known. The
+// server that the client is connected to repeats the request in case none responds. [JC-23]
 func (r *request) claim() (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil {
@@ -50,7 +49,7 @@ func (r *request) claim() (bool, *api.Error) {
 	}
 	r.watch = false
 	scope := r.streamToken()
-	if scope == "" && r.endpoint.typ == "stream_create" && !r.Chosen { // placed anew if the chosen server may have left
+	if scope == "" && r.endpoint.typ == "stream_create" && !r.Chosen { // placed again if the chosen server may have left
 		scope = strings.Join(ce.node.State().Others(r.engine.opts.ServerName), ".") + "."
 	}
 	ours, err := r.isOurs(ce)
@@ -77,7 +76,7 @@ func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
 			s = r.account.stream(name)
 			r.account.change.Unlock()
 		}
-		if rep := ce.replicas.OfStream(s); a == nil && rep != nil && !rep.Leadership().Leads { // this server lacks the list for a moment
+		if rep := ce.replicas.OfStream(s); a == nil && rep != nil && !rep.Leadership().Leads { // this server lacks the meta group for a moment
 			if s = nil; rep.Leadership().Leader != "" {
 				return false, nil
 			}
@@ -101,13 +100,14 @@ func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
 	return st.Leads, nil
 }
 
-// maxHeld bounds the calls that wait for a leader.
-const maxHeld = 1000
+// maxHeldRequests bounds the requests that wait for a leader.
+const maxHeldRequests = 1000
 
-// holdRequest keeps a call until the list or the stream has a leader again, and reports whether it did.
-// The wait and the number of held calls are bounded, and nothing is held after long without a leader.
+// holdRequest holds a request until the meta group or the stream has a leader again, and reports whether it
+// did. The wait and the number of held requests are bounded. Nothing is held once there has been no leader for
+// an election timeout.
 func (ce *clusterEngine) holdRequest(r *request, since time.Time, find func() (server string, known bool)) bool {
-	if r.held || time.Since(since) > cluster.ElectionTimeout || ce.heldRequests.Load() >= maxHeld {
+	if r.held || time.Since(since) > cluster.ElectionTimeout || ce.heldRequests.Load() >= maxHeldRequests {
 		return false
 	}
 	ce.heldRequests.Add(1)
@@ -141,7 +141,7 @@ func (r *request) wasAnswered() bool {
 }
 
 // isOutdated reports whether another stream has the name of the one that a held request is for. The leader
-// that this server did not know may have answered long ago, and a delete or purge must not hit the successor.
+// that this server did not know may have responded long ago, and a delete or purge must not hit the successor.
 func (r *request) isOutdated(ce *clusterEngine) bool {
 	if r.HeldFor == "" || r.account == nil {
 		return false
@@ -150,8 +150,8 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 	return s != nil && identity(s) != r.HeldFor || a != nil && a.ID != r.HeldFor
 }
 
-// isOursInstead reports whether this server answers in place of the server that has the stream. The
-// leader of the list does so while that server is away. [JC-49]
+// isOursInstead reports whether this server answers in place of the server that has the stream. The meta
+// leader does so while that server is away. [JC-49]
 func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Error) {
 	switch {
 	case !st.Leads || st.IsPresent(server):
@@ -164,17 +164,17 @@ func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Er
 	return true, api.ErrStreamOffline
 }
 
-// placeStream chooses the server for a new stream and forwards the call to it. It returns false if
-// this server is to create the stream. [JC-30]
+// placeStream chooses the server for a new stream and forwards the request to it. It returns false if this
+// server is to create the stream. [JC-30]
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.Chosen || r.About != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
 		r.account.awaitDeleted(c.Name, r.Replaces)
-		return false, nil // also where it is refused anyway
+		return false, nil // or the configuration is invalid, and is refused here
 	}
 	a, own := ce.assignments.Live(r.account.name, c.Name), r.engine.opts.ServerName
 	if a != nil && a.Group != "" {
-		return r.askReplicas(a)
+		return r.forwardToReplicas(a)
 	}
 	if a != nil {
 		r.Servers = a.Members
@@ -198,8 +198,8 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces})
 }
 
-// awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none.
-// A request that uses the name again would take that stream for its own.
+// awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none. A
+// request that uses the name again would otherwise find the deleted stream.
 func (acc *account) awaitDeleted(name, id string) {
 	for deadline := time.Now().Add(rpc.Timeout); id != "" && time.Now().Before(deadline); {
 		s, a := acc.stream(name), acc.assignment(name)
@@ -209,8 +209,8 @@ func (acc *account) awaitDeleted(name, id string) {
 	}
 }
 
-// deleteUnreachable deletes a stream that is only in the list: its server is away, and removes it on
-// returning, or has lost it. It reports whether there is one. [JC-49]
+// deleteUnreachable deletes a stream that is assigned but not open here: its server has lost it, or is offline
+// and removes it when it returns. It reports whether there is such a stream. [JC-49]
 func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.account.stream(name) != nil {
@@ -227,13 +227,13 @@ func (r *request) deleteUnreachable(name string) (bool, *api.Error) {
 	return true, err
 }
 
-// describeRequest asks a server about streams that it has.
+// describeRequest requests the infos of streams from a server.
 type describeRequest struct {
 	Account string   `json:"account"`
 	Streams []string `json:"streams"`
 }
 
-// describeStreams returns what a listing shows of streams that this server answers for.
+// describeStreams returns the STREAM.LIST entries of the streams that this server responds for.
 func (ce *clusterEngine) describeStreams(q *describeRequest) (list []*api.StreamInfo) {
 	acc := ce.engine.account(q.Account)
 	if acc == nil {
@@ -244,15 +244,15 @@ func (ce *clusterEngine) describeStreams(q *describeRequest) (list []*api.Stream
 		if s == nil || !ce.respondsFor(acc, s) {
 			continue
 		}
-		if info := acc.assigned(s); info != nil {
+		if info := acc.listEntry(s); info != nil {
 			list = append(list, info)
 		}
 	}
 	return list
 }
 
-// assigned returns what a listing shows of a stream, nil if it is gone.
-func (acc *account) assigned(s *stream.Stream) *api.StreamInfo {
+// listEntry returns the STREAM.LIST entry of a stream, or nil if the stream was closed.
+func (acc *account) listEntry(s *stream.Stream) *api.StreamInfo {
 	info := new(api.StreamInfo)
 	if s.Describe(info, nil, nil) != nil {
 		return nil
@@ -265,14 +265,14 @@ func (acc *account) assigned(s *stream.Stream) *api.StreamInfo {
 	return info
 }
 
-// listAll returns what a listing shows of streams, in their order, and the names of those whose
-// servers do not answer.
-func (acc *account) listAll(names []string) (list []*api.StreamInfo, missing []string) {
+// listEntries returns the STREAM.LIST entries of the named streams in order, and the names of those whose servers
+// do not respond.
+func (acc *account) listEntries(names []string) (list []*api.StreamInfo, missing []string) {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		for _, name := range names {
 			if s := acc.stream(name); s != nil {
-				if info := acc.assigned(s); info != nil { // else it was deleted meanwhile
+				if info := acc.listEntry(s); info != nil { // else it was deleted meanwhile
 					list = append(list, info)
 				}
 			}

@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A route cannot wait for a stream, so the server of a publisher asks the stream's leader how far it is
-// behind, and slows the publisher down itself (jetstream/internal/stream). [J-30]
+// A route cannot block for one stream. So the publisher's server requests the backlog from the stream's
+// leader, and throttles the publisher itself (jetstream/internal/stream). [J-30]
 
-// backlogMethod asks a server for the ingress.Backlog of the stream with a meta.Key.
+// backlogMethod requests the stream.Backlog of a stream. The body is a meta.Key.
 const backlogMethod = "backlog"
 
-// routeTimeout bounds the wait for what was forwarded to arrive at a leader.
+// routeTimeout bounds the wait for forwarded messages to reach the leader.
 const routeTimeout = time.Second
 
 // indexSubjects updates the index of subjects after a stream has changed in the meta group.
@@ -51,7 +51,7 @@ func (ce *clusterEngine) lacksLeader(account, name string) bool {
 
 // newThrottle returns the throttle for what this server forwards to a stream.
 func (ce *clusterEngine) newThrottle(account, name string) *stream.Throttle {
-	leader := "" // that responded last; one goroutine at a time asks
+	leader := "" // the one that responded last; only one goroutine at a time uses it
 	return stream.NewThrottle(ce.engine.broker, ce.engine.opts.MaxBufferedBytes, func() (stream.Backlog, error) {
 		b, err := ce.findBacklog(meta.Key{Account: account, Stream: name}, leader)
 		leader = b.Server
@@ -69,21 +69,21 @@ func (ce *clusterEngine) findBacklog(k meta.Key, leader string) (stream.Backlog,
 		return *b.(*stream.Backlog), nil
 	}
 	if leader != "" {
-		ce.engine.broker.AwaitRoutesTo(leader, routeTimeout) // the call takes another connection, and would overtake the messages
-		return ce.askBacklog(k, []string{leader})
+		ce.engine.broker.AwaitRoutesTo(leader, routeTimeout) // the request takes another connection, and would overtake the messages
+		return ce.requestBacklog(k, []string{leader})
 	}
 	servers := slices.Clone(a.Members)
-	if a.Origin != nil { // it may still be led where it moves from
+	if a.Origin != nil { // its leader may still be on a server that it moves from
 		servers = append(servers, a.Origin.Members...)
 	}
 	slices.Sort(servers)
-	return ce.askBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))
+	return ce.requestBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))
 }
 
-// askBacklog asks servers at the same time, until one responds as the leader.
-func (ce *clusterEngine) askBacklog(k meta.Key, servers []string) (stream.Backlog, error) {
+// requestBacklog sends the request to all servers concurrently, until one responds as the leader.
+func (ce *clusterEngine) requestBacklog(k meta.Key, servers []string) (stream.Backlog, error) {
 	var found atomic.Pointer[stream.Backlog]
-	var older atomic.Bool // a server does not know the call
+	var older atomic.Bool // a server of an earlier version does not know the method
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
@@ -126,7 +126,7 @@ func (ce *clusterEngine) reportBacklog(k *meta.Key) (any, *api.Error) {
 	return &b, nil
 }
 
-// hasLeft reports whether this server has stopped sharing streams.
+// hasLeft reports whether this server has left the cluster.
 func (ce *clusterEngine) hasLeft() bool {
 	select {
 	case <-ce.stop:

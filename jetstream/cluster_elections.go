@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// stepDown answers the LEADER.STEPDOWN calls. A stream and its consumers always share a leader;
-// for a stream or consumer with one replica nothing happens, whatever is asked. [JC-40] [JC-42]
+// stepDown handles the LEADER.STEPDOWN requests. A stream and its consumers always share a leader; for a
+// stream or consumer with one replica nothing happens, whatever the request says. [JC-40] [JC-42]
 func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	if r.engine.cluster.Load() == nil {
 		return api.ErrClusterRequired
@@ -20,15 +20,15 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	s, err := r.stream(3)
 	rep := r.account.replica(s)
 	if err == nil && len(r.tokens) > 4 {
-		copies := 0
+		replicas := 0
 		failed := s.Inspect(func() {
 			if c := s.Consumer(r.tokens[4]); c != nil {
-				copies = max(c.Config().Copies(s.Config()), 1)
+				replicas = max(c.Config().Copies(s.Config()), 1)
 			}
 		})
-		if failed != nil || copies == 0 {
+		if failed != nil || replicas == 0 {
 			return api.ErrConsumerNotFound
-		} else if copies == 1 {
+		} else if replicas == 1 {
 			rep = nil
 		}
 	}
@@ -46,8 +46,8 @@ func (ce *clusterEngine) transferTo(rep *replica.Replica, q *api.StepDownRequest
 	return ce.node.State().TransferStream(ce.engine.opts.ServerName, rep.Progress(), q, rep.TransferLeadership)
 }
 
-// publishElected reports that this server leads a stream and its consumers, on the stream's
-// goroutine.
+// publishElected publishes the advisories that this server leads a stream and its consumers. It runs on the
+// stream's goroutine.
 func (acc *account) publishElected(s *stream.Stream, rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: s.Name, Leader: acc.engine.opts.ServerName, Replicas: acc.replicas(rep, true)}
 	acc.publishElection("LEADER_ELECTED", &ev)
@@ -56,18 +56,19 @@ func (acc *account) publishElected(s *stream.Stream, rep *replica.Replica) {
 	}
 }
 
-// publishConsumerElected reports that this server leads a consumer, if that has several copies. [JC-70]
+// publishConsumerElected publishes the advisory that this server leads a consumer, if that has several
+// replicas. [JC-70]
 func (acc *account) publishConsumerElected(s *stream.Stream, c *consumer.Consumer) {
-	rep, copies := acc.replica(s), c.Config().Copies(s.Config())
-	if rep == nil || copies <= 1 {
+	rep, replicas := acc.replica(s), c.Config().Copies(s.Config())
+	if rep == nil || replicas <= 1 {
 		return
 	}
 	all := acc.replicas(rep, true)
-	ev := events.ElectionAdvisory{Stream: s.Name, Consumer: c.Name(), Leader: acc.engine.opts.ServerName, Replicas: all[:min(copies, len(all))]}
+	ev := events.ElectionAdvisory{Stream: s.Name, Consumer: c.Name(), Leader: acc.engine.opts.ServerName, Replicas: all[:min(replicas, len(all))]}
 	acc.publishElection("LEADER_ELECTED", &ev)
 }
 
-// publishMetaElected reports that this server leads the list of streams. [JC-72]
+// publishMetaElected publishes the advisory that this server is the meta leader. [JC-72]
 func (e *Engine) publishMetaElected(st *cluster.State) {
 	p, g := e.broker.NewPublisher(core.KindJetStream), st.MetaGroup(e.opts.ServerName, e.opts.ClusterName)
 	e.advise(p, e.system, events.AdvisoryPrefix+"DOMAIN.LEADER_ELECTED", "advisory.v1.domain_leader_elected", func(ev events.Advisory) any {
@@ -77,7 +78,7 @@ func (e *Engine) publishMetaElected(st *cluster.State) {
 	p.EndBatch()
 }
 
-// publishElection publishes an event of a stream, or of a consumer if it names one.
+// publishElection publishes an advisory about a stream, or about a consumer if ev names one.
 func (acc *account) publishElection(what string, ev *events.ElectionAdvisory) {
 	e := acc.engine
 	if err := ev.Publish(e.broker.NewPublisher(core.KindJetStream), acc.core, e.system, e.opts.Domain, what); err != nil {
@@ -85,7 +86,7 @@ func (acc *account) publishElection(what string, ev *events.ElectionAdvisory) {
 	}
 }
 
-// publishLost reports a stream that has had no leader for long.
+// publishLost publishes the QUORUM_LOST advisories of a stream and its consumers.
 func (acc *account) publishLost(rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: rep.Stream.Name, Replicas: acc.replicas(rep, true)}
 	acc.warnLost(rep, ev.Replicas)
@@ -99,7 +100,7 @@ func (acc *account) publishLost(rep *replica.Replica) {
 	}
 }
 
-// warnLost logs the ways out for a stream without a leader, once for each time that it loses one.
+// warnLost logs how to recover a stream that has no leader, once each time that it loses its quorum.
 func (acc *account) warnLost(rep *replica.Replica, replicas []*api.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
 	a, st := ce.assignments.Live(acc.name, name), ce.node.State()
@@ -119,8 +120,8 @@ func (acc *account) warnLost(rep *replica.Replica, replicas []*api.Replica) {
 	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and these of its servers are offline: %q: bring its servers back with their disks, or %s, or delete the stream", acc.name, name, missing, way)
 }
 
-// LameDuck has other servers lead what this one does. It keeps its copies, and serves streams that nobody
-// else has, until it stops. [JC-92]
+// LameDuck transfers this server's leaderships to others. Until it stops, the server keeps its replicas and
+// serves its unreplicated streams. [JC-92]
 func (e *Engine) LameDuck() {
 	if ce := e.cluster.Load(); ce != nil {
 		ce.draining.Store(true)
@@ -128,7 +129,8 @@ func (e *Engine) LameDuck() {
 	}
 }
 
-// transferAll has other servers lead the streams and the list, where there are any that can.
+// transferAll transfers the leadership of the streams and of the meta group, wherever another server can take
+// it.
 func (ce *clusterEngine) transferAll() {
 	for _, rep := range ce.replicas.All() {
 		if rep.Leadership().Leads {

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
 
-// forwarded is a call of the API that another server is to answer.
+// forwarded is an API request that is forwarded to another server.
 type forwarded struct {
 	Account string          `json:"account"`
 	Subject string          `json:"subject"`
@@ -20,23 +20,23 @@ type forwarded struct {
 	forwarding
 }
 
-// forwarding is the routing decision that accompanies a forwarded call.
+// forwarding is the routing decision that accompanies a forwarded request.
 type forwarding struct {
-	// Chosen is set if the receiver must answer; otherwise it decides itself which server does.
+	// Chosen is set if the receiver must respond; otherwise it decides itself which server does.
 	Chosen bool `json:"chosen,omitempty"`
 	// Servers are the servers chosen for the new stream.
 	Servers []string `json:"servers,omitempty"`
 	// Replaces is the ID of a deleted stream of the same name, which the receiver may still have.
 	Replaces string `json:"replaces,omitempty"`
-	// About names the replicated stream whose leader must answer, "" if the subject names it.
+	// About names the replicated stream whose leader must respond, "" if the subject names it.
 	About string `json:"about,omitempty"`
-	// Again is set if the leader may have received the call already.
+	// Again is set if the leader may have received the request already.
 	Again bool `json:"again,omitempty"`
-	// HeldFor is the ID of the stream for whose leader the call has waited, "" if it has not.
+	// HeldFor is the ID of the stream for whose leader the request has waited, "" if it has not.
 	HeldFor string `json:"held_for,omitempty"`
 }
 
-// forward hands a call over to another server.
+// forward forwards the request to another server.
 func (r *request) forward(server string, h forwarding) *api.Error {
 	f := &forwarded{r.core.Name(), r.subject, r.reply, r.header, r.payload, r.info, h}
 	if err := r.engine.cluster.Load().rpc.Request(server, serveMethod, f); err != nil {
@@ -46,7 +46,7 @@ func (r *request) forward(server string, h forwarding) *api.Error {
 	return nil
 }
 
-// serveForwarded answers a call that another server has handed over.
+// serveForwarded handles a request that another server has forwarded.
 func (e *Engine) serveForwarded(p *core.Publisher, f *forwarded) {
 	r := &request{
 		engine: e, owner: f.Account, subject: f.Subject, tokens: strings.Split(strings.TrimPrefix(f.Subject, api.Prefix), "."),

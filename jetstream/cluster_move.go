@@ -15,11 +15,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// Copies are created, moved and removed by changing the stream's members in the list. The stream's
-// group does the rest, and the stream keeps serving meanwhile. [JC-32] [JC-38]
+// Replicas are created, moved and removed by changing the stream's assignment. The stream's group does the
+// rest, and the stream keeps serving meanwhile. [JC-32] [JC-38]
 
-// assignMoved records the next configuration of a stream in the list, with the servers that should
-// then have it.
+// assignMoved records the next configuration of a stream in the meta group, with the servers that should then
+// have it.
 func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	a := acc.assignment(s.Name)
 	if a == nil || a.StreamConfig == nil {
@@ -44,14 +44,14 @@ func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.E
 	return nil
 }
 
-// shrinksToSurvivor reports whether an update asks for one replica of a stream that has two, and has lost
-// the other one. It needs no leader: m has all that was acknowledged.
+// shrinksToSurvivor reports whether an update asks for one replica of a stream that has two, and has lost the
+// other one. It needs no leader: rep has all that was acknowledged.
 func (r *request) shrinksToSurvivor(rep *replica.Replica, a *meta.Assignment) bool {
 	var q api.StreamRequest
 	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != ""
 }
 
-// assignTo records in the list which servers should have a stream.
+// assignTo records in the meta group which servers should have a stream.
 func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.Origin) *api.Error {
 	entry := *a.Record
 	entry.Members, entry.Origin = servers, from
@@ -65,17 +65,17 @@ func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.Stream
 	}
 	ce := acc.engine.cluster.Load()
 	before := a
-	if entry.Group != "" && a.StreamConfig == nil { // l stands for a stream that is being restored
+	if entry.Group != "" && a.StreamConfig == nil { // a is a placeholder for a stream that is being created or restored
 		before = acc.assignment(s.Name)
 	}
 	err := ce.registrar.Assign(acc.name, &entry, c, false)
-	if err == nil { // the answer and the next call depend on the new listing
+	if err == nil { // the response and the next request depend on the new assignment
 		ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: s.Name}, before)
 	}
 	return err
 }
 
-// relocate returns the servers that shall have a stream with its next configuration. [JC-39]
+// relocate returns the servers that should have a stream with its next configuration. [JC-39]
 func (acc *account) relocate(s *stream.Stream, a *meta.Assignment, next *api.StreamConfig) ([]string, *api.Error) {
 	old := s.Config()
 	moved, scaled := !reflect.DeepEqual(old.Placement, next.Placement), next.Replicas != old.Replicas
@@ -91,10 +91,10 @@ func (acc *account) relocate(s *stream.Stream, a *meta.Assignment, next *api.Str
 	return ce.placer.PlaceUpdated(ce.node.State(), a, next, acc.engine.opts.ServerName)
 }
 
-// isMoving reports whether copies are not yet where the list wants them.
+// isMoving reports whether a stream's replicas do not match its assignment yet.
 func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
-	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 { // its group is yet to begin, or to end
+	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 { // its group has yet to be bootstrapped or dissolved
 		return a.Group != ""
 	}
 	have := []string{acc.engine.opts.ServerName}
@@ -108,7 +108,8 @@ func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	return !slices.Equal(have, want)
 }
 
-// removePeer answers a call that takes a copy off a server: another one gets it first. [JC-35]
+// removePeer handles a request that removes a replica from a server. Another server gets a replica first.
+// [JC-35]
 func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	ce, acc := r.engine.cluster.Load(), r.account
 	if ce == nil {
@@ -118,7 +119,7 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	acc.change.Lock() // a stream that ends its group is closed for a moment
+	acc.change.Lock() // a stream is briefly closed while its group is dissolved
 	defer acc.change.Unlock()
 	s, err := r.stream(3)
 	if err != nil {
@@ -136,13 +137,13 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// moveTo moves a stream to other servers without changing its configuration. t.change is held.
+// moveTo moves a stream to other servers without changing its configuration. change is held.
 func (acc *account) moveTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
 	from := &meta.Origin{Members: a.Members, Placement: a.StreamConfig.Placement}
 	return acc.retryOnDisk(s, func() *api.Error { return acc.assignTo(*s, a, (*s).Config(), servers, from) })
 }
 
-// moveStream answers ACCOUNT.STREAM.MOVE. [JC-39]
+// moveStream handles ACCOUNT.STREAM.MOVE. [JC-39]
 func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	ce, acc := r.engine.cluster.Load(), r.account
 	var q api.MoveRequest
@@ -173,13 +174,13 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	return s.Describe(&resp.StreamInfo, nil, nil)
 }
 
-// cancelMove answers a call that returns a moving stream to where it was. [JC-39]
+// cancelMove handles a request that returns a moving stream to where it was. [JC-39]
 func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if r.engine.cluster.Load() == nil {
 		return api.ErrClusterRequired
 	}
 	acc := r.account
-	acc.change.Lock() // a stream that begins or ends its group is closed for a moment
+	acc.change.Lock() // a stream is briefly closed while its group is bootstrapped or dissolved
 	defer acc.change.Unlock()
 	s, err := r.stream(len(r.tokens) - 1)
 	if err != nil {
@@ -204,7 +205,7 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	return err
 }
 
-// stepDownMeta answers a call that hands the leadership of the list to another server. [JC-63]
+// stepDownMeta handles META.LEADER.STEPDOWN. [JC-63]
 func stepDownMeta(r *request, resp *api.SuccessResponse) *api.Error {
 	var q api.StepDownRequest
 	if err := api.DecodeOptional(r.payload, &q, true); err != nil {
@@ -215,8 +216,8 @@ func stepDownMeta(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// removeServer answers a call that takes a server out of the system for good: others get its
-// copies. Streams that only it has stay in the list, and come back with it. [JC-37]
+// removeServer handles SERVER.REMOVE, which removes a server from the cluster permanently: its replicas are
+// assigned to others. Streams that only it has keep their assignments, and return with it. [JC-37]
 func removeServer(r *request, resp *api.SuccessResponse) *api.Error {
 	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
@@ -227,7 +228,7 @@ func removeServer(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// admitServer answers a call that takes back the removal of a server. [JC-37]
+// admitServer handles SERVER.ADMIT, which undoes the removal of a server. [JC-37]
 func admitServer(r *request, resp *api.SuccessResponse) *api.Error {
 	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
@@ -238,8 +239,8 @@ func admitServer(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// evacuateServer answers a call that moves all copies off a server, which stays in the system. The
-// leader of each stream is asked to move it. [JC-37]
+// evacuateServer handles SERVER.EVACUATE, which moves all replicas off a server that stays in the cluster. The
+// leader of each stream gets a request to move it. [JC-37]
 func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 	q, err := api.ParseServerRequest(r.payload, r.engine.opts.Strict)
 	if err != nil {
@@ -252,15 +253,15 @@ func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 	for k, a := range ce.assignments.All() {
 		if slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
 			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
-			ce.forwardToHolders(r.publish, a, &forwarded{Account: k.Account, Subject: subject, Payload: r.payload, forwarding: forwarding{Chosen: a.Group == ""}})
+			ce.forwardToMembers(r.publish, a, &forwarded{Account: k.Account, Subject: subject, Payload: r.payload, forwarding: forwarding{Chosen: a.Group == ""}})
 		}
 	}
 	resp.Success = true
 	return nil
 }
 
-// forwardToHolders forwards a call that needs no answer to the servers that have a stream.
-func (ce *clusterEngine) forwardToHolders(p *core.Publisher, a *meta.Assignment, f *forwarded) {
+// forwardToMembers forwards a request that needs no response to the servers that have a stream.
+func (ce *clusterEngine) forwardToMembers(p *core.Publisher, a *meta.Assignment, f *forwarded) {
 	for _, server := range a.Members {
 		if server == ce.engine.opts.ServerName {
 			ce.serve(p, f)

@@ -23,10 +23,11 @@ import (
 // orphan has all that the others have. Once no better one can turn up, its server assigns the stream
 // again and bootstraps a new group. The other servers quarantine theirs, and catch up. [JC-98]
 
-// orphansMethod asks a server what it has of some streams: orphanRequest, answered by orphanReport.
+// orphansMethod requests a server's orphans of some streams. The body is an orphanRequest, the response an
+// orphanReport.
 const orphansMethod = "orphans"
 
-// orphansPerRequest bounds the streams in one question.
+// orphansPerRequest bounds the streams in one request.
 const orphansPerRequest = 100
 
 type orphanRequest struct {
@@ -41,7 +42,7 @@ type orphanReport struct {
 	Others map[string]time.Time `json:"others,omitempty"`
 }
 
-// orphan is how far such a replica is.
+// orphan describes an orphan and its progress.
 type orphan struct {
 	Server  string    `json:"server"`
 	Created time.Time `json:"created"`
@@ -57,7 +58,7 @@ type orphan struct {
 // isUnassigned reports whether the orphan may still be assigned, given the assignment of its name.
 func (o *orphan) isUnassigned(a *meta.Assignment) bool { return a == nil || a.YieldsTo(o.Created) }
 
-// orphanCache saves opening the stores for each question.
+// orphanCache saves opening the stores for each request.
 type orphanCache struct {
 	mu    sync.Mutex // guards the field below
 	found map[meta.Key]*orphan
@@ -74,7 +75,7 @@ func (ce *clusterEngine) recoverOrphans() {
 	}
 	for _, acc := range ce.engine.accountList() {
 		for names := range slices.Chunk(acc.listUnassigned(), orphansPerRequest) {
-			reports, err := ce.askForOrphans(st, &orphanRequest{acc.name, names})
+			reports, err := ce.requestOrphans(st, &orphanRequest{acc.name, names})
 			if err != nil {
 				ce.engine.log.Debugf("JetStream: ask for replicas without an assignment: %v", err)
 				break
@@ -97,8 +98,8 @@ func (acc *account) listUnassigned() []string {
 	return slices.Sorted(maps.Keys(offline))
 }
 
-// askForOrphans returns the reports of all servers, this one's first.
-func (ce *clusterEngine) askForOrphans(st *cluster.State, q *orphanRequest) ([]*orphanReport, error) {
+// requestOrphans returns the reports of all servers, this one's first.
+func (ce *clusterEngine) requestOrphans(st *cluster.State, q *orphanRequest) ([]*orphanReport, error) {
 	own, refused := ce.reportOrphans(q)
 	if refused != nil {
 		return nil, refused
@@ -117,7 +118,7 @@ func (ce *clusterEngine) askForOrphans(st *cluster.State, q *orphanRequest) ([]*
 func (ce *clusterEngine) isStopped() bool { return !ce.engine.isStarted() }
 
 // chooseOrphans returns the servers that are to have a stream, this one first. It returns nil unless this
-// server has the best orphan, and no server that is away can have a better one.
+// server has the best orphan, and no server that is offline can have a better one.
 func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (servers []string) {
 	own := reports[0].Orphans[name]
 	if own == nil {
@@ -149,7 +150,7 @@ func chooseOrphans(st *cluster.State, name string, reports []*orphanReport) (ser
 	return servers
 }
 
-// reportOrphans answers orphansMethod.
+// reportOrphans handles orphansMethod.
 func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Error) {
 	e := ce.engine
 	e.findAccount(q.Account) // which opens its streams
@@ -186,7 +187,7 @@ func (ce *clusterEngine) reportOrphans(q *orphanRequest) (*orphanReport, *api.Er
 	return r, nil
 }
 
-// findOrphan reads how far an offline replica is. change is held.
+// findOrphan reads the progress of an offline replica. change is held.
 func (acc *account) findOrphan(name string) (*orphan, error) {
 	cache, k := &acc.engine.cluster.Load().orphans, meta.Key{Account: acc.name, Stream: name}
 	cache.mu.Lock()
@@ -222,8 +223,8 @@ func (acc *account) findOrphan(name string) (*orphan, error) {
 	return o, nil
 }
 
-// assignOrphan assigns a stream to servers, with this one as the holder. The reconciler does the rest. After
-// an error it is tried again.
+// assignOrphan assigns a stream to servers, with this one as the bootstrap server. The reconciler does the
+// rest. After an error it is tried again.
 func (acc *account) assignOrphan(o *orphan, servers []string) {
 	name, e := o.config.Name, acc.engine
 	acc.change.Lock()

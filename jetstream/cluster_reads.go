@@ -13,15 +13,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A direct get carries the position up to which its connection has written (core/position.go). A replica
-// that is behind that holds the get, and asks the others who has reached it. Then it answers the get
-// itself if it has caught up meanwhile, or else forwards it. Asking first costs a round trip, but no get
-// is sent to a server that is gone, and none is answered twice. [JC-83]
+// A direct get carries the position up to which its connection has written (core/position.go). A replica that
+// is behind that position holds the get, and asks the other servers which of them has reached it. It then
+// serves the get itself if it has caught up meanwhile, and forwards it otherwise. Asking first costs a round
+// trip, but no get is sent to a server that is down, and none gets two responses. [JC-83]
 
 const (
-	reachedMethod = "reached" // whether a server can answer from a position on: positionRequest
-	createdMethod = "created" // the meta leader: when the stream that has a meta.Key now was created
-	readMethod    = "read"    // forwardedRead
+	reachedMethod = "reached" // has the server reached a position? The body is a positionRequest
+	createdMethod = "created" // to the meta leader: when was the current stream with a meta.Key created?
+	readMethod    = "read"    // a direct get; the body is a forwardedRead
 )
 
 const (
@@ -30,16 +30,16 @@ const (
 	// heldReadTimeout is how long a replica is searched for. It outlasts an election, and clients give up
 	// after five seconds.
 	heldReadTimeout = 4 * time.Second
-	// askAgainInterval is the pause before a server that has said no is asked again.
-	askAgainInterval = 20 * time.Millisecond
-	// outsiderDelay is when servers are asked that are no replicas as far as this one knows.
+	// readRetryInterval is the pause before a request that a server has refused is repeated.
+	readRetryInterval = 20 * time.Millisecond
+	// outsiderDelay delays the requests to servers that have no replica as far as this one knows.
 	outsiderDelay = 200 * time.Millisecond
 	// interestTimeout bounds the wait for the subscription to a forwarded get's reply subject.
 	interestTimeout = 500 * time.Millisecond
 )
 
-// heldReads are the direct gets that wait for a replica. Those of one queue share a goroutine and its
-// questions.
+// heldReads are the direct gets that wait for a replica. Those of one queue share a goroutine and its requests
+// to other servers.
 type heldReads struct {
 	mu     sync.Mutex // guards the fields below
 	queues map[readQueueKey][]*stream.DirectGet
@@ -53,7 +53,7 @@ type readQueueKey struct {
 	needsMeta bool // the position is not in the stream that this server has
 }
 
-// push reports whether there was room for g, and whether its queue needs a goroutine.
+// push reports whether there was space for g, and whether its queue needs a goroutine.
 func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -69,7 +69,8 @@ func (h *heldReads) push(k readQueueKey, g *stream.DirectGet) (ok, first bool) {
 	return true, !running
 }
 
-// take returns the gets of a queue, after done earlier ones have ended. The queue ends if it has none.
+// take removes and returns the gets of a queue. done is the number of gets that the caller has finished since
+// its last call. An empty queue is deleted.
 func (h *heldReads) take(k readQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -81,8 +82,7 @@ func (h *heldReads) take(k readQueueKey, done int) []*stream.DirectGet {
 	return gets
 }
 
-// holdRead keeps a get that its replica cannot answer yet, and reports whether it did. A get is held
-// only once.
+// holdRead holds a get that its replica cannot serve yet, and reports whether it did. A get is held only once.
 func (ce *clusterEngine) holdRead(g *stream.DirectGet) bool {
 	if g.Held {
 		return false
@@ -113,7 +113,7 @@ func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []
 	}
 	found := ce.findReplica(k, needs)
 	for _, g := range gets {
-		if found != nil && (k.needsMeta || found.Position.Before(g.Needs)) { // a leader has said what the latest is
+		if found != nil && (k.needsMeta || found.Position.Before(g.Needs)) { // a leader has reported the latest position
 			g.Needs = found.Position
 		}
 		if s := ce.replicaAt(k.Key, g.Needs); s != nil {
@@ -145,7 +145,7 @@ func (ce *clusterEngine) replicaAt(k meta.Key, at core.Position) *stream.Stream 
 	return nil
 }
 
-// positionRequest asks whether a server can answer direct gets that must not miss a position.
+// positionRequest asks whether a server can serve direct gets that must not miss a position.
 type positionRequest struct {
 	Key   meta.Key      `json:"key"`
 	Needs core.Position `json:"needs"`
@@ -157,26 +157,26 @@ type reachedPosition struct {
 	Position core.Position `json:"position"`
 }
 
-// findReplica returns the first server that can answer from a position on, which may be this one. It
-// returns nil if the stream is deleted or no server is found in time.
+// findReplica returns the first server that has reached a position, which may be this one. It returns nil if
+// the stream is deleted or no server is found in time.
 func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reachedPosition {
 	ctx, cancel := context.WithTimeout(context.Background(), heldReadTimeout)
 	defer cancel()
-	vain := func() bool { return ctx.Err() != nil || !ce.engine.isStarted() }
+	canceled := func() bool { return ctx.Err() != nil || !ce.engine.isStarted() }
 	if k.needsMeta {
-		created, ok := ce.findCreated(k.Key, vain)
+		created, ok := ce.findCreated(k.Key, canceled)
 		if !ok {
 			return nil
 		}
 		needs.Created, needs.Index = created, core.Latest
 	}
 	own := ce.engine.opts.ServerName
-	servers := ce.listAskable(k.Key)
+	servers := ce.listCandidates(k.Key)
 	found := make(chan *reachedPosition, len(servers))
 	for server, delay := range servers {
 		ce.engine.workers.Go("jetstream held reads", func() {
-			for ; waitOrDone(ctx, delay) && !vain(); delay = askAgainInterval {
-				if a, err := ce.askPosition(server, &positionRequest{k.Key, needs}, vain); err == nil {
+			for ; waitOrDone(ctx, delay) && !canceled(); delay = readRetryInterval {
+				if a, err := ce.requestPosition(server, &positionRequest{k.Key, needs}, canceled); err == nil {
 					found <- a
 					return
 				}
@@ -194,9 +194,9 @@ func (ce *clusterEngine) findReplica(k readQueueKey, needs core.Position) *reach
 	}
 }
 
-// listAskable returns the servers that may have a replica of a stream, and how long to wait before
+// listCandidates returns the servers that may have a replica of a stream, and how long to wait before
 // each is asked. This server's view may be as far behind as its replica.
-func (ce *clusterEngine) listAskable(k meta.Key) map[string]time.Duration {
+func (ce *clusterEngine) listCandidates(k meta.Key) map[string]time.Duration {
 	own, st := ce.engine.opts.ServerName, ce.node.State()
 	servers := make(map[string]time.Duration)
 	for _, server := range append(st.Others(own), st.Members...) { // an absent one may be back in time
@@ -224,10 +224,10 @@ func waitOrDone(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (ce *clusterEngine) askPosition(server string, q *positionRequest, vain func() bool) (*reachedPosition, error) {
+func (ce *clusterEngine) requestPosition(server string, q *positionRequest, canceled func() bool) (*reachedPosition, error) {
 	if server != ce.engine.opts.ServerName {
 		a := new(reachedPosition)
-		return a, ce.rpc.Call(server, reachedMethod, q, a, vain)
+		return a, ce.rpc.Call(server, reachedMethod, q, a, canceled)
 	}
 	a, err := ce.reportPosition(q)
 	if err != nil {
@@ -237,7 +237,7 @@ func (ce *clusterEngine) askPosition(server string, q *positionRequest, vain fun
 }
 
 // reportPosition responds to reachedMethod. A leader that a majority confirms has all that was ever
-// acknowledged, so it can answer for any index: core.Latest, or one that a rescue has left behind.
+// acknowledged, so it can serve any index: core.Latest, or one that a rescue has left behind.
 func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {
@@ -258,8 +258,8 @@ func (ce *clusterEngine) reportPosition(q *positionRequest) (*reachedPosition, *
 
 // findCreated asks the meta leader which stream has a name now. It returns false if none has, or if
 // there is no response before vain returns true.
-func (ce *clusterEngine) findCreated(k meta.Key, vain func() bool) (created int64, ok bool) {
-	for ; !vain(); <-time.After(askAgainInterval) {
+func (ce *clusterEngine) findCreated(k meta.Key, canceled func() bool) (created int64, ok bool) {
+	for ; !canceled(); <-time.After(readRetryInterval) {
 		leader, known := ce.registrar.Leader()
 		var refused *api.Error
 		if known && leader == ce.engine.opts.ServerName {
@@ -269,7 +269,7 @@ func (ce *clusterEngine) findCreated(k meta.Key, vain func() bool) (created int6
 		} else if known {
 			err := ce.rpc.Call(leader, createdMethod, &k, &created, func() bool {
 				now, _ := ce.registrar.Leader()
-				return now != leader || vain()
+				return now != leader || canceled()
 			})
 			if err == nil {
 				return created, true
@@ -303,7 +303,7 @@ func (ce *clusterEngine) assignedCreated(k meta.Key) (int64, *api.Error) {
 	return 0, api.ErrStreamNotFound
 }
 
-// forwardedRead is a direct get that another server is to answer.
+// forwardedRead is a direct get that is forwarded to another server.
 type forwardedRead struct {
 	Key meta.Key `json:"key"`
 	stream.DirectRequest
@@ -313,7 +313,7 @@ type forwardedRead struct {
 func (ce *clusterEngine) serveForwardedRead(p *core.Publisher, f *forwardedRead) {
 	s := ce.localReplica(f.Key)
 	if s == nil {
-		return // it has just gone, like a subscriber whose interest is still known
+		return // the replica was just closed; the get is lost as if its subscriber had just left
 	}
 	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerAt(f.Reply), Held: true}
 	serve := func(p *core.Publisher) {
@@ -325,7 +325,7 @@ func (ce *clusterEngine) serveForwardedRead(p *core.Publisher, f *forwardedRead)
 		serve(p)
 		return
 	}
-	// The get came by way of another server, and may have overtaken the subscription to its reply subject.
+	// The get arrived through another server, and may have overtaken the subscription to its reply subject.
 	ce.engine.workers.Go("jetstream held reads", func() {
 		ce.engine.broker.AwaitRoutes(interestTimeout)
 		p := ce.engine.broker.NewPublisher(core.KindJetStream)

@@ -28,7 +28,7 @@ type pass struct {
 	account *account // nil while the account has no JetStream here
 
 	loaded      bool                       // loading the account was tried
-	current     bool                       // isMetaCurrent, before that
+	current     bool                       // isMetaCurrent at the start of the pass
 	stored      map[string][]layout.Stored // by stream; nil until it is needed
 	quarantined *[]layout.Quarantined      // likewise
 }
@@ -64,7 +64,7 @@ func (p *pass) reconcileLocked(results []reconcile.Result, streams []string) []r
 	return results
 }
 
-// reconcileStream takes steps until the stream agrees with its assignment, or one comes up again.
+// reconcileStream takes steps until the stream agrees with its assignment, or an action repeats.
 func (p *pass) reconcileStream(name string) reconcile.Result {
 	k := meta.Key{Account: p.name, Stream: name}
 	var taken []reconcile.Action
@@ -91,7 +91,7 @@ func (p *pass) reconcileStream(name string) reconcile.Result {
 			return r
 		}
 	}
-	return reconcile.Result{} // the streams have ended, and are on disk
+	return reconcile.Result{} // the engine has stopped; the streams stay on disk
 }
 
 // isMetaCurrent reports whether the meta group has a leader, and this server has caught up with it.
@@ -203,7 +203,7 @@ func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignm
 	case reconcile.Create:
 		return acc.openReplica(want, false)
 	case reconcile.Recreate:
-		return acc.renewInMemory(want)
+		return acc.recreateInMemory(want)
 	case reconcile.Recover:
 		acc.recoverOffline(k.Stream)
 	case reconcile.Reopen:

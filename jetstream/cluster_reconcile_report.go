@@ -12,11 +12,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 )
 
-// This file tells operators and other servers which streams do not agree with their assignments.
+// This file reports to operators and other servers which streams do not agree with their assignments.
 
-// reconcileProblems returns the streams that do not agree on this server, of all accounts and streams
-// where those are "". Only a step that keeps failing here makes the server unhealthy: restarting it
-// would bring back neither a deleted account nor another server.
+// reconcileProblems returns the streams that do not agree on this server, filtered by account and stream
+// unless those are "". Only a step that keeps failing here makes the server unhealthy: restarting it would
+// bring back neither a deleted account nor another server.
 func (e *Engine) reconcileProblems(account, stream string) (list []api.HealthProblem) {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -55,8 +55,8 @@ func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
 	return list
 }
 
-// describeDifference returns how a group differs from its assignment, "" if it does not. others are
-// its members beside this server's.
+// describeDifference returns how a group differs from its assignment, "" if it does not. others are its
+// members other than this server.
 func (ce *clusterEngine) describeDifference(k meta.Key, want *meta.Assignment, others []raft.Progress) string {
 	members := []reconcile.Member{{Server: ce.engine.opts.ServerName}}
 	for i := range others {

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// newRegroup creates this server's Regrouper, which reassembles the streams of a former cluster.
+// newRegroup creates this server's Regrouper, which reassembles the streams of a nats-server cluster.
 func (ce *clusterEngine) newRegroup() *migrate.Regrouper {
 	e := ce.engine
 	return migrate.NewRegrouper(migrate.RegroupOptions{
@@ -27,7 +27,7 @@ func (ce *clusterEngine) newRegroup() *migrate.Regrouper {
 	})
 }
 
-// beginMigrated starts a former cluster's stream from the chosen copy, to be replicated to other
+// beginMigrated starts a stream of a nats-server cluster from the chosen replica, to be replicated to other
 // servers.
 func (ce *clusterEngine) beginMigrated(b *migrate.Beginning) error {
 	c := b.Copy
@@ -48,7 +48,7 @@ func (ce *clusterEngine) beginMigrated(b *migrate.Beginning) error {
 	}
 	s := stream.New(acc.streamEnv, m.Config, m.Created, c.Dir)
 	if c.Replicas <= 1 {
-		if err := s.Save(m.Config); err != nil { // it does not wait any more
+		if err := s.Save(m.Config); err != nil { // clears the mark that it waits for the other replicas
 			return err
 		}
 		ce.regroup.RemoveWaiting(c)
@@ -74,9 +74,9 @@ func (ce *clusterEngine) beginMigrated(b *migrate.Beginning) error {
 	return err
 }
 
-// completeReplicas gives the copies that a stream lacks to servers that have come since; this server
-// leads it. Of a former cluster's stream it notes that nobody begins the group again, once a second
-// copy has everything. change is held. [JC-37]
+// completeReplicas assigns the replicas that a stream lacks to servers that have become available. This server
+// leads the stream. For a migrated stream it also clears the bootstrap server once a second replica has caught
+// up, so that the group is never bootstrapped again. change is held. [JC-37]
 func (acc *account) completeReplicas(rep *replica.Replica, a *meta.Assignment) {
 	if a.Group != rep.Group() {
 		return

@@ -87,7 +87,7 @@ func (ce *clusterEngine) forgetGroupsOf(id string) {
 	})
 }
 
-// discardRemains removes a directory that is not open. t is its account, nil if that has no JetStream here.
+// discardRemains removes a directory that is not open. acc is its account, nil if that has no JetStream here.
 func (e *Engine) discardRemains(acc *account, dir string) error {
 	if acc != nil {
 		acc.mu.Lock()
@@ -116,8 +116,8 @@ func (e *Engine) readersFile(account string) layout.ReadersFile {
 	}}
 }
 
-// purgeRemains removes the remains of an account on a server that is in no cluster, and returns how
-// many directories there were.
+// purgeRemains removes the remains of an account on a standalone server, and returns how many directories
+// there were.
 func (e *Engine) purgeRemains(account string) (deleted int, err error) {
 	e.enabling.Lock()
 	defer e.enabling.Unlock()

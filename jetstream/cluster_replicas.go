@@ -17,11 +17,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A replicated stream is open on all servers that have a copy. The copies form a group
-// (jetstream/internal/replica), whose leader serves the stream. The list of streams names those servers, and
-// each of them acts on it (reconcile.go).
+// A replicated stream is open on every server that has a replica. The replicas form a Raft group
+// (jetstream/internal/replica), whose leader serves the stream. The stream's assignment names those servers,
+// and each of them acts on it (cluster_reconcile.go).
 
-// replica returns the Member of a stream, nil for a stream with a single copy.
+// replica returns this server's replica of a stream, or nil if the stream is unreplicated.
 func (acc *account) replica(s *stream.Stream) *replica.Replica {
 	if ce := acc.engine.cluster.Load(); ce != nil && s != nil {
 		return ce.replicas.OfStream(s)
@@ -29,21 +29,20 @@ func (acc *account) replica(s *stream.Stream) *replica.Replica {
 	return nil
 }
 
-// joinGroup returns the copy for a group that has taken this server in, nil if there is none, or
-// not yet.
+// joinGroup returns the replica for a group that has added this server, or nil if there is none yet.
 func (ce *clusterEngine) joinGroup(group string) raft.StateMachine {
 	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
-	// heartbeat would make the whole journal look set back.
+	// heartbeat would make the whole journal look rolled back.
 	rep := ce.replicas.OfGroup(group)
 	if rep == nil || rep.HasLeft() {
-		return nil // a nil interface, not a nil *Member
+		return nil // a nil interface, not a nil *Replica
 	}
 	ce.node.Enqueue(rep.FindGroup)
 	return rep
 }
 
-// addReplicas lists a new, open stream and founds its group, which the given servers then join. The
-// stream serves once one of the other servers has its copy.
+// addReplicas assigns a new, open stream and bootstraps its group, which the given servers then join. The
+// stream serves once one of the other servers has its replica.
 func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
@@ -56,7 +55,7 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 		}
 		return err
 	}
-	if err := acc.beginGroup(s, entry); err != nil {
+	if err := acc.startGroup(s, entry); err != nil {
 		acc.reopenLater(s, err)
 		return api.ErrStreamCreate.With(err)
 	}
@@ -66,8 +65,8 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 // createTimeout bounds the wait for a new stream's other replicas on servers that are only slow.
 const createTimeout = 15 * time.Second
 
-// awaitServed waits until a new replicated stream has a leader, and reports whether it has. It gives up
-// after peers.Patience unless a majority of its servers is online and reports no obstacle.
+// awaitServed waits until a new replicated stream has a leader, and reports whether it has. It gives up after
+// rpc.Timeout unless a majority of its servers is online and reports no obstacle.
 func (acc *account) awaitServed(rep *replica.Replica) bool {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
 	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval) && rep.Leadership().Leader == ""; {
@@ -86,42 +85,42 @@ func (acc *account) awaitServed(rep *replica.Replica) bool {
 	return true
 }
 
-// beginGroup founds the group of an open stream with one copy, and returns when the group is on
-// disk. Until then the stream's folder does not name the group, so a restart founds it again. After
-// an error other than errNoResponse the stream is closed.
-func (acc *account) beginGroup(s *stream.Stream, l *meta.Record) error {
-	rep, found, err := acc.bootstrapGroup(s, l)
+// startGroup bootstraps the group of an open, unreplicated stream, and returns when the group is on disk.
+// Until then the stream's directory does not name the group, so a restart bootstraps it again. After an error
+// other than errNoResponse the stream is closed.
+func (acc *account) startGroup(s *stream.Stream, entry *meta.Record) error {
+	rep, existed, err := acc.bootstrapGroup(s, entry)
 	if err != nil {
 		return err
 	}
-	if !found && !rep.AwaitBootstrapped(rpc.Timeout) {
+	if !existed && !rep.AwaitBootstrapped(rpc.Timeout) {
 		return errNoResponse
 	}
-	if err = s.SaveGroup(l.Group); err != nil {
+	if err = s.SaveGroup(entry.Group); err != nil {
 		return errors.Join(err, acc.closeStream(s))
 	}
 	return nil
 }
 
-// bootstrapGroup is beginGroup without the waiting. It reports whether the group already existed.
-func (acc *account) bootstrapGroup(s *stream.Stream, l *meta.Record) (rep *replica.Replica, found bool, err error) {
-	if rep, err = acc.newReplica(s, l.Group); err != nil {
+// bootstrapGroup is startGroup without the waiting. It reports whether the group already existed.
+func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *replica.Replica, existed bool, err error) {
+	if rep, err = acc.newReplica(s, entry.Group); err != nil {
 		return nil, false, err
 	}
 	s.Start()
 	acc.registerStream(s)
-	found, err = rep.Restart()
-	if err == nil && !found {
+	existed, err = rep.Restart()
+	if err == nil && !existed {
 		err = rep.Bootstrap()
 	}
 	if err != nil {
 		return nil, false, errors.Join(err, acc.closeStream(s))
 	}
-	rep.Want(l.Members)
-	return rep, found, nil
+	rep.Want(entry.Members)
+	return rep, existed, nil
 }
 
-// newReplica makes an open stream a copy, without starting it. After an error the stream is closed.
+// newReplica creates the replica of an open stream, without starting it. After an error the stream is closed.
 func (acc *account) newReplica(s *stream.Stream, group string) (*replica.Replica, error) {
 	ce := acc.engine.cluster.Load()
 	k := meta.Key{Account: acc.name, Stream: s.Name}
@@ -132,7 +131,7 @@ func (acc *account) newReplica(s *stream.Stream, group string) (*replica.Replica
 		CanCompare: func() bool { return ce.node.State().CanCompare() },
 		Led:        func() { acc.publishElected(s, rep) },
 		Ended:      func() { ce.reconciler.Add(k) },
-		HasSpace:   acc.engine.reserve.Takes,
+		HasSpace:   acc.engine.reserve.claimSpace,
 		IsFull:     func(server string) bool { return ce.node.State().IsDiskFull(server) },
 	})
 	if err != nil {
@@ -162,25 +161,26 @@ func (acc *account) leaveGroup(s *stream.Stream, forget bool) {
 	acc.engine.cluster.Load().replicas.Remove(rep)
 }
 
-// quarantine renames a folder that has a stream's name but holds another stream, or another copy,
-// which frees the name. change is held.
+// quarantine renames a directory that has a stream's name but holds another stream, or another replica, which
+// frees the name. change is held.
 func (acc *account) quarantine(name string) error {
-	aside, err := layout.Quarantine(acc.engine.opts.FS, path.Join(acc.directory(), name))
+	dir, err := layout.Quarantine(acc.engine.opts.FS, path.Join(acc.directory(), name))
 	if err != nil {
 		return err
 	}
-	acc.engine.log.Noticef("JetStream stream '%s > %s': the previous files are quarantined in %s", acc.name, name, aside)
+	acc.engine.log.Noticef("JetStream stream '%s > %s': the previous files are quarantined in %s", acc.name, name, dir)
 	acc.endOffline(name)
 	return nil
 }
 
-// quarantineReplica keeps a copy that the others have gone on without. A standalone server can serve it.
+// quarantineReplica quarantines a replica that its group has continued without. A standalone server can serve
+// it.
 func (acc *account) quarantineReplica(s *stream.Stream) error {
 	s.Group = ""
 	return errors.Join(s.Save(s.Config()), acc.quarantine(path.Base(s.Dir)))
 }
 
-// growToGroup makes a stream with one copy the first member of its group. change is held.
+// growToGroup makes an unreplicated stream the first member of its group. change is held.
 func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
 	var lost error
 	failed := s.Call(func() {
@@ -199,13 +199,14 @@ func (acc *account) growToGroup(s *stream.Stream, a *meta.Assignment) error {
 	next.Replicated, next.Identity = true, a.Identity
 	err := next.Open(a.StreamConfig)
 	if err == nil {
-		err = acc.beginGroup(next, a.Record)
+		err = acc.startGroup(next, a.Record)
 	}
 	acc.reopenLater(next, err)
 	return err
 }
 
-// shrinkToOne ends the group of a stream that has one copy left, which is here, and goes on without it.
+// shrinkToOne dissolves the group of a stream whose only remaining replica is here. The stream continues
+// unreplicated.
 func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error {
 	if err := rep.Save(); err != nil { // after a crash the group's log is not read
 		return err
@@ -230,10 +231,10 @@ func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error 
 	return err
 }
 
-// openReplica creates a new copy of a stream, for its group to add or, if belongs is set, to replace
-// the copy that the group had here. change is held.
+// openReplica creates a new replica of a stream, for its group to add or, if belongs is set, to replace the
+// replica that the group had here. change is held.
 func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
-	if r := acc.engine.reserve; r.IsFull() && !r.Takes(newReplicaBytes) {
+	if r := acc.engine.reserve; r.isFull() && !r.claimSpace(newReplicaBytes) {
 		return errDiskFull
 	}
 	dir, err := acc.locateDir(a.StreamConfig.Name)
@@ -255,7 +256,7 @@ func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	if !belongs {
 		err = rep.RejoinEmpty()
 	}
-	if err != nil { // what stays would be a second copy after a restart
+	if err != nil { // files that stayed would be a second replica after a restart
 		return errors.Join(err, acc.closeUnstarted(s), acc.discardStream(s))
 	}
 	s.Start()
@@ -267,7 +268,7 @@ func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	return err
 }
 
-// assignment returns the list's entry for a stream, nil if there is none.
+// assignment returns the assignment of a stream, even of a deleted one, nil if there is none.
 func (acc *account) assignment(name string) *meta.Assignment {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.assignments.Get(acc.name, name)
@@ -275,12 +276,12 @@ func (acc *account) assignment(name string) *meta.Assignment {
 	return nil
 }
 
-// recoverReplica reopens a copy from disk when the list or its folder says that the stream is
+// recoverReplica reopens a replica from disk when its assignment or its directory says that the stream is
 // replicated. change is held.
 func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	switch {
 	case acc.engine.cluster.Load() == nil:
-		return errAlone
+		return errNotClustered
 	case a == nil || a.YieldsTo(s.Created):
 		return errNotAssigned
 	case a.Deletes(identity(s)) || a.ID == identity(s) && a.Drops(s.Group, acc.engine.opts.ServerName): // meanwhile
@@ -291,14 +292,14 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	case s.Group != "" && s.Group != a.Group:
 		return acc.quarantineReplica(s)
 	case s.Group == "" && a.BootstrapServer != acc.engine.opts.ServerName:
-		return errTaken // it was an unreplicated stream, or a folder that somebody copied
+		return errTaken // it was an unreplicated stream, or a directory that somebody copied
 	}
 	s.Replicated, s.Identity = true, a.Identity // a store that has never had a message has none on disk
 	if err := s.Open(a.StreamConfig); err != nil {
 		return err
 	}
 	if s.Group != a.Group {
-		if err := acc.beginGroup(s, a.Record); !errors.Is(err, errNoResponse) {
+		if err := acc.startGroup(s, a.Record); !errors.Is(err, errNoResponse) {
 			return err
 		}
 		return nil
@@ -317,22 +318,22 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 }
 
 var (
-	errAlone       = errors.New("it has copies on other servers: this one needs cluster_size to share streams with them")
-	errNotAssigned = errors.New("it is not in the list of streams: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
-	errNoResponse  = errors.New("the other servers that are to have it do not answer") // it serves later
+	errNotClustered = errors.New("it has copies on other servers: this one needs cluster_size to share streams with them")
+	errNotAssigned  = errors.New("it is not in the list of streams: its files stay as they are, and it comes back when all servers are up: start those that are missing, or empty ones in their place")
+	errNoResponse   = errors.New("the other servers that are to have it do not answer") // it serves later
 )
 
-// reopenInterval is how long to wait before a failed copy is reopened: the disk may be full.
+// reopenInterval is how long to wait before a failed replica is reopened: the disk may be full.
 const reopenInterval = 10 * time.Second
 
-// reopenReplica closes and reopens a copy, which then gets what it lacks from the others. change is held.
+// reopenReplica closes and reopens a replica, which then gets what it lacks from the others. change is held.
 func (acc *account) reopenReplica(s *stream.Stream) {
-	_ = acc.closeStream(s) // a failed copy does not close cleanly
+	_ = acc.closeStream(s) // a failed replica does not close cleanly
 	acc.reopenLater(s, acc.reopenStream(s.Dir))
 }
 
-// reopenLater takes a copy offline that could not be opened, and tries again after reopenInterval.
-// It does nothing if why is nil or errNoResponse.
+// reopenLater takes a replica that could not be opened offline, and tries again after reopenInterval. It does
+// nothing if why is nil or errNoResponse.
 func (acc *account) reopenLater(s *stream.Stream, why error) {
 	if why == nil || errors.Is(why, errNoResponse) {
 		return
@@ -342,7 +343,7 @@ func (acc *account) reopenLater(s *stream.Stream, why error) {
 		acc.change.Lock()
 		defer acc.change.Unlock()
 		if acc.offlineReason(s.Name) == "" || acc.engine.account(acc.name) != acc || !acc.engine.isStarted() {
-			return // it was set aside, or has ended
+			return // it was quarantined or deleted, or the server has stopped
 		}
 		err := acc.reopenStream(s.Dir)
 		if err == nil {
@@ -363,7 +364,7 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 			acc.publishLost(rep)
 		}
 	}
-	// No event tells of a change in a group's members, so its leader looks each second.
+	// No event signals a change of a group's members, so its leader checks every second.
 	who := rep.Leadership()
 	if isDueToReopen(rep) || rep.LacksLeader(cluster.ElectionTimeout) && ce.isPartnerRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
 		ce.reconciler.Retry(k)

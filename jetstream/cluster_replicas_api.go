@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// Calls about a replicated stream are answered by its leader. While there is none, the first server
-// with a copy answers for the stream: it holds the call for a moment, and then reports that the
-// stream is not available. [JC-21] [JC-23]
+// Calls about a replicated stream are answered by its leader. While there is none, the first server with a
+// replica answers for the stream: it holds the request for a moment, and then reports that the stream is not
+// available. [JC-21] [JC-23]
 
 // isOursAsReplica is isOurs for such a stream.
 func (r *request) isOursAsReplica(a *meta.Assignment) (bool, *api.Error) {
@@ -34,14 +34,14 @@ func (r *request) isOursAsReplica(a *meta.Assignment) (bool, *api.Error) {
 		if rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name)); rep != nil {
 			return rep.Leadership().Leader, rep.Leadership().Leader != ""
 		}
-		return "", false // it is about to get its copies
+		return "", false // it is about to get its replicas
 	}
 	if r.reply == "" || slices.Contains(a.Members, r.engine.opts.ServerName) && ce.holdRequest(r, since, find) {
 		return false, nil
 	}
 	switch {
 	case rep != nil && r.endpoint.typ == "stream_info":
-		return true, nil // as this copy has it
+		return true, nil // as this replica has it
 	case rep != nil && r.endpoint.typ == "stream_update" && r.shrinksToSurvivor(rep, a):
 		return true, nil
 	case r.endpoint.typ == "stream_delete" && ce.lacksMetaLeader():
@@ -60,7 +60,7 @@ func (ce *clusterEngine) lacksMetaLeader() bool {
 	return !known && time.Since(time.Unix(0, ce.leaderSeen.Load())) > cluster.ElectionTimeout
 }
 
-// respondsFor reports whether this server answers questions about a stream that it has.
+// respondsFor reports whether this server responds to requests about a stream that is open here.
 func (ce *clusterEngine) respondsFor(acc *account, s *stream.Stream) bool {
 	rep := ce.replicas.OfStream(s)
 	if rep == nil || rep.Leadership().Leads {
@@ -70,9 +70,9 @@ func (ce *clusterEngine) respondsFor(acc *account, s *stream.Stream) bool {
 	return rep.Leadership().Leader == "" && a != nil && ce.node.State().RespondsFor(ce.engine.opts.ServerName, a.Members)
 }
 
-// askReplicas forwards a call about a replicated stream, which its subject does not name, to the
-// servers with a copy, of which the leader answers. It returns false if this server is that leader.
-func (r *request) askReplicas(a *meta.Assignment) (bool, *api.Error) {
+// forwardToReplicas forwards a request about a replicated stream, which its subject does not name, to the servers
+// with a replica, of which the leader responds. It returns false if this server is that leader.
+func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name)); rep != nil && rep.Leadership().Leads {
 		return false, nil
@@ -100,8 +100,7 @@ func (r *request) askReplicas(a *meta.Assignment) (bool, *api.Error) {
 	return true, nil
 }
 
-// clusterInfo describes the servers of a stream. Only servers that share streams name their
-// cluster. [JC-10] [JC-11]
+// clusterInfo describes the servers of a stream. Only clustered servers name their cluster. [JC-10] [JC-11]
 func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	e := acc.engine
 	ce := e.cluster.Load()
@@ -134,7 +133,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	return c
 }
 
-// leads reports whether this server serves a stream, of which others may have copies.
+// leads reports whether this server serves a stream, of which others may have replicas.
 func (acc *account) leads(s *stream.Stream) bool {
 	rep := acc.replica(s)
 	return rep == nil || rep.Leadership().Leads
@@ -152,14 +151,14 @@ func (e *Engine) countLed() (n int) {
 	return n
 }
 
-// replicas returns the servers that have a copy: the others, or all.
+// replicas returns the servers that have a replica: the others, or all.
 func (acc *account) replicas(rep *replica.Replica, all bool) []*api.Replica {
 	return acc.engine.cluster.Load().node.State().Replicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, all)
 }
 
-// addCluster adds the cluster information to a consumer's: it has its stream's leader, and shows as
-// many copies as it asked for. [JC-50]
-func (acc *account) addCluster(s *stream.Stream, i *api.ConsumerInfo) {
+// addClusterInfo adds the cluster information to a consumer's: it has its stream's leader, and shows as many
+// replicas as it asked for. [JC-50]
+func (acc *account) addClusterInfo(s *stream.Stream, i *api.ConsumerInfo) {
 	if acc.engine.cluster.Load() != nil && i != nil {
 		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, identity(s))
 	}

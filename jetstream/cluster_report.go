@@ -11,10 +11,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// leaderTimeout is how long the list may lack a leader, or a copy lag, before that is a health problem.
+// leaderTimeout is how long the meta group may lack a leader, or a replica lag, before that is a health
+// problem.
 const leaderTimeout = 5 * time.Second
 
-// Node returns this server's part in the list of streams, nil if it shares none.
+// Node returns this server's cluster node, or nil on a standalone server.
 func (e *Engine) Node() *cluster.Node {
 	if ce := e.cluster.Load(); ce != nil {
 		return ce.node
@@ -22,7 +23,7 @@ func (e *Engine) Node() *cluster.Node {
 	return nil
 }
 
-// metaGroup describes the group that keeps the list of streams, nil for a server that shares none. [JC-100]
+// metaGroup describes the meta group, or returns nil on a standalone server. [JC-100]
 func (e *Engine) metaGroup() *api.MetaGroup {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -35,8 +36,8 @@ func (e *Engine) metaGroup() *api.MetaGroup {
 	return g
 }
 
-// metaProblems returns what is wrong with the list of streams. After a start that includes streams
-// which are not open yet: they cannot report their own problems. [JC-96] [JC-102]
+// metaProblems returns what is wrong with the meta group. After a start that includes streams which are not
+// open yet: they cannot report their own problems. [JC-96] [JC-102]
 func (e *Engine) metaProblems() []api.HealthProblem {
 	ce := e.cluster.Load()
 	if ce == nil {
@@ -77,7 +78,7 @@ func (ce *clusterEngine) healthTimeout() time.Duration {
 	return leaderTimeout
 }
 
-// streamProblems returns what is wrong with a stream, or with this server's copy of it. [JC-102]
+// streamProblems returns what is wrong with a stream, or with this server's replica of it. [JC-102]
 func (acc *account) streamProblems(s *stream.Stream) []api.HealthProblem {
 	list := s.HealthProblems()
 	if rep := acc.replica(s); rep != nil && rep.IsBehind(acc.engine.cluster.Load().healthTimeout()) {

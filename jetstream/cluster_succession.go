@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Of two streams with one name the newer one is served, and the older one is quarantined: it was deleted,
-// and its server has missed that. See meta.Stream.YieldsTo. [JC-98]
+// Of two streams with one name the newer one is served, and the older one is quarantined: it was deleted, and
+// its server has missed that. See meta.Assignment.YieldsTo. [JC-98]
 
 // succeeds reports whether an unreplicated stream on this server's disk may replace the assigned streams
 // that it conflicts with.
@@ -29,7 +29,7 @@ func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
 	if err != nil {
 		return false
 	}
-	// A replica has no use after its successor was deleted too: its group is gone.
+	// A replica is also useless once its successor was deleted: its group no longer exists.
 	return streams.HasSuccessor(acc.name, m.Config, m.Created) || m.Group != "" && want != nil && want.Created.After(m.Created)
 }
 

@@ -23,8 +23,8 @@ type interruptedCreates struct {
 	abandoned   sync.Map // meta.Key to the stream's ID
 }
 
-// holdUnconfirmed holds a stream back that was found on disk, and reports whether it did: if it has no
-// assignment, and has never had a message or a consumer.
+// holdUnconfirmed holds back a stream that was found on disk, and reports whether it did. It does so if it has
+// no assignment, and has never had a message or a consumer.
 func (acc *account) holdUnconfirmed(s *stream.Stream, m *layout.PlacedMeta) bool {
 	ce, a := acc.engine.cluster.Load(), acc.assignment(s.Name)
 	if ce == nil || !ce.node.StartedWithMeta() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == identity(s) || a.Deletes(identity(s))) {

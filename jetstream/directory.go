@@ -10,8 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Stored lists the accounts that have streams on disk, except those whose names are too long for a
-// folder.
+// Stored lists the accounts that have streams on disk, except those whose names are too long for a directory.
 func (e *Engine) Stored() []string { return layout.Accounts(e.opts.FS, e.dir()) }
 
 // discardStream removes the files of a deleted or half-created stream, whose store is closed. A
@@ -23,13 +22,14 @@ func (acc *account) discardStream(s *stream.Stream) error {
 	return acc.keepForeign(s.Dir, layout.Discard(acc.engine.opts.FS, s.Dir))
 }
 
-// clearDir removes the folder of a deleted or incomplete stream. Files that midge did not create
-// are kept and reported.
+// clearDir removes the directory of a deleted or incomplete stream. Files that midge did not create are kept
+// and reported.
 func (acc *account) clearDir(dir string) error {
 	return acc.keepForeign(dir, layout.Clear(acc.engine.opts.FS, dir, layout.RestoringFile, layout.DeletedFile))
 }
 
-// keepForeign returns the error of clearing a directory, except that files of others are only reported.
+// keepForeign returns the error of clearing a directory, except that files that are not midge's are only
+// reported.
 func (acc *account) keepForeign(dir string, err error) error {
 	if errors.Is(err, layout.ErrForeign) {
 		acc.noteForeign(dir, layout.ErrForeign.Error())
@@ -38,7 +38,7 @@ func (acc *account) keepForeign(dir string, err error) error {
 	return err
 }
 
-// noteForeign logs and records a folder that midge must not serve, change or remove.
+// noteForeign logs and records a directory that midge must not serve, change or remove.
 func (acc *account) noteForeign(dir, why string) {
 	acc.engine.log.Warnf("JetStream account %q: %s %s and is left alone", acc.name, dir, why)
 	acc.mu.Lock()
@@ -46,16 +46,16 @@ func (acc *account) noteForeign(dir, why string) {
 	acc.foreign = append(acc.foreign, dir+" "+why)
 }
 
-// locateDir returns an unused folder for a new stream. It also avoids collisions on
-// case-insensitive file systems.
+// locateDir returns an unused directory for a new stream. It also avoids collisions on case-insensitive file
+// systems.
 func (acc *account) locateDir(streamName string) (dir string, err error) {
 	return layout.FreeDir(acc.engine.opts.FS, acc.directory(), streamName, func(name string) bool {
 		return acc.anyStream(func(s *stream.Stream) bool { return strings.EqualFold(name, path.Base(s.Dir)) })
 	})
 }
 
-// directory returns the account's folder. Accounts whose names differ only in case get distinct
-// folders on every file system.
+// directory returns the account's directory. Accounts whose names differ only in case get distinct directories
+// on every file system.
 func (acc *account) directory() string {
 	acc.findDir.Do(func() {
 		e := acc.engine

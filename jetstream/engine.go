@@ -33,24 +33,24 @@ type Engine struct {
 	requests *rpc.Queue[*request]
 	reads    *rpc.Queue[*stream.DirectGet]
 
-	migration *migrate.Startup // of what a nats-server has stored
+	migration *migrate.Startup // migrates what a nats-server has stored
 
 	capacity atomic.Pointer[Capacity] // in place of the same fields of opts
 
-	// Used by all tenants together, by storage type, in bytes.
+	// Used by all accounts together, by storage type, in bytes.
 	memory, disk atomic.Int64
 	// Held by all restores together while they read their archives.
 	restoreMemory backup.Pool
-	// Calls of the API, over all accounts.
+	// API requests, over all accounts.
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches
-	infoRequests        atomic.Int64 // read-only calls that are queued or running
+	infoRequests        atomic.Int64 // read-only requests that are queued or running
 
 	files   layout.Disk // what opts.FS points to
 	reserve *reserve
-	dirs    sync.Map // lower-case folder name to the account that claimed it first
+	dirs    sync.Map // lower-case directory name to the account that claimed it first
 
-	cluster atomic.Pointer[clusterEngine] // nil for a server that shares streams with no other; set by Start
+	cluster atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
 	standby *Standby
 	life    sync.Mutex // held by Start and Stop
 	// enabling is held while an account gains or loses JetStream, and while files of one without it are removed.
@@ -60,30 +60,29 @@ type Engine struct {
 
 	mu       sync.RWMutex // guards the fields below
 	accounts map[string]*account
-	subs     []handled
+	subs     []internalSub
 	unlock   func() error
 	started  bool
 	stop     chan struct{}
 	workers  group.Group
 }
 
-// handled is an internal subscription and its account.
-type handled struct {
+// internalSub is an internal subscription and its account.
+type internalSub struct {
 	account *core.Account
 	sub     *core.Subscription
 }
 
-// apiWorkers is how many API calls are worked on at once: they wait for disks.
+// apiWorkers is how many API requests are handled concurrently: they may wait for the disk.
 const apiWorkers = 16
 
-// readers is the number of goroutines that answer direct gets.
+// readers is the number of goroutines that serve direct gets.
 const readers = 4
 
 // readQueue is how many direct gets may wait.
 const readQueue = 10_000
 
-// New makes an engine that serves its API in the system account. It opens
-// nothing.
+// New returns an engine that serves its API in the system account. It opens nothing.
 func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	opts.complete()
 	e := &Engine{
@@ -96,7 +95,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	}
 	e.SetCapacity(Capacity{MaxMemory: opts.MaxMemory, MaxStore: opts.MaxStore, Tags: opts.Tags})
 	e.reserve = e.newReserve()
-	e.opts.FS, e.files.FS = &e.files, e.reserve.FS()
+	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
 	e.standby = e.newStandby()
 	return e
 }
@@ -105,7 +104,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 func (e *Engine) newStandby() *Standby {
 	o := &e.opts
 	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
-	if e.isClustered() {
+	if e.isClusterConfigured() {
 		opt.SharedBefore = cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster"))
 		opt.InUse = func() bool {
 			ce := e.cluster.Load()
@@ -118,8 +117,8 @@ func (e *Engine) newStandby() *Standby {
 // Standby returns the component that decides whether this server serves streams.
 func (e *Engine) Standby() *Standby { return e.standby }
 
-// Migrate imports what a nats-server has stored in the engine's folder. Call it before Start. It
-// returns false if stop was closed meanwhile.
+// Migrate imports what a nats-server has stored in the store directory. Call it before Start. It returns false
+// if stop was closed meanwhile.
 func (e *Engine) Migrate(stop <-chan struct{}) bool {
 	return e.migration.Run(stop, e.standby.Replaced())
 }
@@ -127,9 +126,8 @@ func (e *Engine) Migrate(stop <-chan struct{}) bool {
 // Migrating returns the progress of Migrate, "" if none is running.
 func (e *Engine) Migrating() string { return e.migration.Progress() }
 
-// Start opens the folder of streams, recovers those of the accounts that have
-// been added, and serves the API, unless another server leads. The error says
-// which folder and why.
+// Start opens the store directory, recovers those of the accounts that have been added, and serves the API,
+// unless another server leads. The error says which directory and why.
 func (e *Engine) Start() error {
 	e.life.Lock()
 	defer e.life.Unlock()
@@ -146,9 +144,9 @@ func (e *Engine) Start() error {
 		}
 		return fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err)
 	}
-	missing := e.reserve.IsMissing()
+	missing := e.reserve.isMissing()
 	if !missing {
-		e.reserve.Hold() // first, since the disk may be full
+		e.reserve.fill() // first, since the disk may be full
 	}
 	if err := layout.SyncAfterKill(e.opts.FS, e.opts.Dir); err != nil {
 		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
@@ -157,13 +155,13 @@ func (e *Engine) Start() error {
 		return errors.Join(fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err), unlock())
 	}
 	if missing {
-		e.workers.Go("jetstream reserve", e.reserve.Hold) // clients need not wait until it is written
+		e.workers.Go("jetstream reserve", e.reserve.fill) // clients need not wait until it is written
 	}
 	e.mu.Lock()
 	e.unlock, e.started = unlock, true
-	tenants := e.accountListLocked()
+	accounts := e.accountListLocked()
 	e.mu.Unlock()
-	for _, acc := range tenants {
+	for _, acc := range accounts {
 		acc.change.Lock()
 		acc.recover()
 		acc.change.Unlock()
@@ -178,7 +176,7 @@ func (e *Engine) Start() error {
 	if err := e.subscribe(); err != nil {
 		return err
 	}
-	for _, acc := range tenants {
+	for _, acc := range accounts {
 		acc.resumeSources()
 	}
 	if e.cluster.Load() != nil {
@@ -207,11 +205,11 @@ func (e *Engine) Stop() {
 		return
 	}
 	if ce := e.cluster.Load(); ce != nil {
-		ce.replicas.TransferLeadership() // calls are still answered meanwhile
+		ce.replicas.TransferLeadership() // requests are still served meanwhile
 	}
 	e.mu.Lock()
 	e.started = false
-	subs, tenants, unlock := e.subs, e.accountListLocked(), e.unlock
+	subs, accounts, unlock := e.subs, e.accountListLocked(), e.unlock
 	e.subs = nil
 	e.mu.Unlock()
 	for _, h := range subs {
@@ -221,10 +219,10 @@ func (e *Engine) Stop() {
 	e.requests.Close()
 	e.workers.Wait()
 	if e.cluster.Load() != nil {
-		e.cluster.Load().leaveServers()
+		e.cluster.Load().leaveCluster()
 	}
 	close(e.stop)
-	for _, acc := range tenants {
+	for _, acc := range accounts {
 		acc.stop()
 	}
 	e.enabling.Lock() // discardStored may be under way
@@ -302,30 +300,30 @@ func (e *Engine) Disable(name string) {
 // deleted, a lookup must not fetch its token from a server that is about to delete it too.
 const disabledDelay = 5 * time.Second
 
-// account returns an account's tenant, nil if it has no JetStream.
+// account returns the JetStream state of an account, or nil if it has no JetStream.
 func (e *Engine) account(name string) *account {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.accounts[name]
 }
 
-// accountList lists the tenants.
+// accountList returns the accounts that have JetStream, in no order.
 func (e *Engine) accountList() []*account {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.accountListLocked()
 }
 
-// isFull reports whether the server has no room for size bytes more.
+// isFull reports whether the server has no space for size bytes more.
 func (e *Engine) isFull(s api.Storage, size int64) bool {
 	c := e.capacity.Load()
 	if s == api.MemoryStorage {
 		return c.MaxMemory > 0 && e.memory.Load()+size > c.MaxMemory
 	}
-	return c.MaxStore > 0 && e.disk.Load()+size > c.MaxStore || e.reserve.IsFull()
+	return c.MaxStore > 0 && e.disk.Load()+size > c.MaxStore || e.reserve.isFull()
 }
 
-// dir returns where the accounts' folders are.
+// dir returns the parent of the accounts' directories.
 func (e *Engine) dir() string { return path.Join(e.opts.Dir, "jetstream") }
 
 // maintain runs the streams' background work: periodic syncs, checkpoints and compaction.
@@ -335,7 +333,7 @@ func (e *Engine) maintain() {
 }
 
 func (e *Engine) maintainStreams(tick int) {
-	e.reserve.Update()
+	e.reserve.update()
 	budget := stream.ScrubBytes
 	e.eachStream(func(s *stream.Stream) { budget -= s.RunMaintenance(tick, budget) })
 	for _, acc := range e.accountList() {

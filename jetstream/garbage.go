@@ -1,4 +1,3 @@
-// Package garbage gives memory back soon after a burst.
 package jetstream
 
 import (
@@ -6,14 +5,14 @@ import (
 	"runtime/metrics"
 )
 
-// garbageCollector returns the memory of a burst to the operating system a few seconds after it. The runtime
-// collects when as much again was allocated, or after two minutes, and then releases pages slowly: so
-// long a quiet server would keep what a mirror has needed to catch up.
+// garbageCollector returns memory to the operating system a few seconds after a burst of allocations. The
+// runtime collects only when the heap has doubled or after two minutes, and then releases pages slowly. Until
+// then an idle server would keep all the memory that, say, a mirror needed to catch up.
 type garbageCollector struct {
 	samples   [4]metrics.Sample
-	allocated uint64 // bytes since the process began, at the last look
+	allocated uint64 // bytes since the process began, at the last sample
 	settled   uint64 // the least that the heap has held since the last release, in bytes
-	peak      uint64 // the most bytes allocated between two looks since the last burst was released
+	peak      uint64 // the most bytes allocated between two samples since the last burst was released
 	releases  int    // that are still due for the last burst
 }
 
@@ -21,8 +20,8 @@ const (
 	// minGrowth is how much the heap must have grown, in bytes. A large heap must also have grown by a
 	// quarter, since collecting it takes longer.
 	minGrowth = 32 << 20
-	// A burst is over when quietBytes at most are allocated between two looks, or 1/quietShare of its
-	// peak: a server has other work too. A steady load never counts as over.
+	// A burst is over when quietBytes at most are allocated between two samples, or 1/quietShare of its peak:
+	// a server has other work too. A steady load never counts as over.
 	quietBytes = 2 << 20
 	quietShare = 4
 	// releasesPerBurst is more than one because pools, caches and streams each drop their buffers only
@@ -30,8 +29,8 @@ const (
 	releasesPerBurst = 4
 )
 
-// Collect is called every second or so.
-func (g *garbageCollector) Collect() {
+// collect samples the heap and releases memory if that is due. It is called about once a second.
+func (g *garbageCollector) collect() {
 	if g.isDue(g.readHeap()) {
 		debug.FreeOSMemory()
 		_, g.settled = g.readHeap()
@@ -47,7 +46,7 @@ func (g *garbageCollector) readHeap() (allocated, held uint64) {
 	return s[0].Value.Uint64(), s[1].Value.Uint64() + s[2].Value.Uint64() + s[3].Value.Uint64()
 }
 
-// isDue records one look at the heap, and reports whether to release memory now.
+// isDue records one sample of the heap, and reports whether to release memory now.
 func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peak = max(g.peak, fresh)

@@ -7,12 +7,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// haltedPause is how long an unreplicated stream stays halted after a panic. The cause may come again
-// at once.
+// haltedPause is how long an unreplicated stream stays halted after a panic. The cause may recur immediately.
 const haltedPause = time.Second
 
-// reopenHalted opens an unreplicated stream from disk after a panic has halted it, as a restart
-// would. A stream in memory ends, as it would with the process.
+// reopenHalted opens an unreplicated stream from disk after a panic has halted it, as a restart would. A
+// memory stream is lost, as it would with the process.
 func (acc *account) reopenHalted(s *stream.Stream) {
 	time.AfterFunc(haltedPause, func() {
 		acc.change.Lock()

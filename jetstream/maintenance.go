@@ -1,5 +1,3 @@
-// Package upkeep paces the background work on a server's streams: when it runs (Run), how often a
-// stream gets any (Pace), and how fast its messages are read to find damage (Scrub).
 package jetstream
 
 import (
@@ -11,8 +9,8 @@ const (
 	defaultSyncInterval = 2 * time.Minute
 )
 
-// runMaintenance calls maintain each second with the number of the tick, and sync at each syncInterval (two minutes
-// if that is not set), until stop is closed. It also gives back the memory that a burst has left.
+// runMaintenance calls maintain each second with the number of the tick, and sync at each syncInterval (two
+// minutes if that is not set), until stop is closed. It also releases the memory that a burst has left.
 func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
 	if syncInterval <= 0 {
 		syncInterval = defaultSyncInterval
@@ -20,7 +18,7 @@ func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain f
 	ticks, syncs := time.NewTicker(maintenanceTick), time.NewTicker(syncInterval)
 	defer ticks.Stop()
 	defer syncs.Stop()
-	var waste garbageCollector
+	var collector garbageCollector
 	for tick := 0; ; {
 		select {
 		case <-stop:
@@ -28,7 +26,7 @@ func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain f
 		case <-ticks.C:
 			tick++
 			maintain(tick)
-			waste.Collect() // after the streams have dropped their buffers
+			collector.collect() // after the streams have dropped their buffers
 		case <-syncs.C:
 			sync()
 		}

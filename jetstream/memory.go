@@ -8,11 +8,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// errNeedsDir means that a stream is to get copies and is only in memory: copies are kept on disk.
+// errNeedsDir means that a memory stream is to be replicated and has no directory: replicas are kept on disk.
 var errNeedsDir = api.ErrStreamUpdate.With("the stream has no folder for its copies")
 
-// retryOnDisk calls change. If that returns errNeedsDir, it replaces *s by the same stream on disk and
-// calls change again. t.change is held. [JC-32]
+// retryOnDisk calls change. If that returns errNeedsDir, it replaces *s by the same stream on disk and calls
+// change again. change is held. [JC-32]
 func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *api.Error {
 	if err := change(); err != errNeedsDir {
 		return err
@@ -23,7 +23,7 @@ func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *ap
 		return api.ErrStreamUpdate.With(err)
 	}
 	acc.stopStream(old)
-	if err = acc.copyStream(old, dir); err != nil { // it goes on in memory
+	if err = acc.copyStream(old, dir); err != nil { // it continues in memory
 		err = errors.Join(err, acc.copyStream(old, ""))
 	}
 	if err = errors.Join(err, old.Messages.Close()); err != nil {
@@ -33,7 +33,7 @@ func (acc *account) retryOnDisk(s **stream.Stream, change func() *api.Error) *ap
 	return change()
 }
 
-// copyStream serves a stream that has stopped from another folder, or from memory if dir is "".
+// copyStream copies a stopped stream to dir, or to memory if dir is "", and serves the copy.
 func (acc *account) copyStream(old *stream.Stream, dir string) error {
 	rs := &restore{engine: acc.engine, account: acc, config: old.Config()}
 	s := stream.New(acc.streamEnv, rs.config, old.Created, dir)

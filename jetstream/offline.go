@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A stream that cannot be opened is offline: its data stays as it is until the operator
-// has looked at it, calls about it are answered with the reason, and publishers of a
-// stream's subjects are refused rather than left without an answer. [J-68]
+// A stream that cannot be opened is offline: its data stays as it is until the operator has looked at it,
+// requests about it fail with the reason, and publishers to its subjects get an error rather than no response.
+// [J-68]
 
 // offlineReason returns why a stream that exists is not served, "" if it is served or
 // does not exist.
@@ -31,7 +31,7 @@ func (acc *account) offlineError(name string) error {
 	return acc.offline[name]
 }
 
-// takeOffline notes that a stream is not served.
+// takeOffline records that a stream is not served.
 func (acc *account) takeOffline(name string, why error) {
 	acc.mu.Lock()
 	old := acc.offline[name]
@@ -46,7 +46,7 @@ func (acc *account) takeOffline(name string, why error) {
 	}
 }
 
-// endOffline notes that a stream is served, or gone.
+// endOffline records that a stream is served, or removed.
 func (acc *account) endOffline(name string) {
 	acc.mu.Lock()
 	defer acc.mu.Unlock()
@@ -64,7 +64,7 @@ type unserved struct {
 func (acc *account) refusePublishers(list []unserved) {
 	for _, u := range list {
 		name, why := u.name, acc.offlineReason(u.name)
-		if why == "" { // a copy
+		if why == "" { // a duplicate of another stream's directory
 			continue
 		}
 		body := api.ErrStreamOfflineReason.With(why).AppendJSON([]byte(`{"error":`))

@@ -13,22 +13,22 @@ import (
 
 // Options configure an engine.
 type Options struct {
-	// FS is where file streams are; nil is the disk.
+	// FS holds the file streams; nil means the real disk.
 	FS vfs.FS
-	// Wall reads the time of day, in Unix nanoseconds; nil is the system's.
+	// Wall reads the time of day, in Unix nanoseconds; nil means the system clock.
 	Wall func(time.Time) int64
-	// Dir is the folder of this server's streams; it is made when needed.
+	// Dir is the store directory; it is created when needed.
 	Dir string
-	// Originals is where a nats-server has kept its accounts, to be taken over; nil is
-	// what lies in Dir on the disk.
+	// Originals holds the account directories of a nats-server, which are migrated; nil means those in Dir on
+	// the real disk.
 	Originals fs.FS
-	// Free returns the room on the disk of a folder in bytes; nil if it is not known.
+	// Free returns the free bytes on the disk that holds dir. It is nil if that is not known.
 	Free func(dir string) int64
 	// MaxMemory and MaxStore bound what all accounts may reserve and use
 	// together, in bytes.
 	MaxMemory, MaxStore int64
-	// ReserveBytes of the disk are kept back for removing messages when it is full,
-	// 0 for none. [J-70]
+	// ReserveBytes of the disk are reserved, so that messages can be removed when it is full, 0 for none.
+	// [J-70]
 	ReserveBytes int64
 	// Domain names this JetStream among several, "" for none. [J-122]
 	Domain string
@@ -47,7 +47,7 @@ type Options struct {
 	Lifecycle bool
 	// ServerName is shown as the leader of every stream.
 	ServerName string
-	// ClusterSize is how many servers serve streams together; if it is 0, CountServers is asked. With
+	// ClusterSize is how many servers serve streams together; if it is 0, CountServers is called. With
 	// neither, one server serves all streams. ClusterName, Tags and UniqueTag are used for placement.
 	ClusterSize  int
 	CountServers func() int
@@ -58,10 +58,10 @@ type Options struct {
 	MaxPayload int64
 	// FullAddresses puts the domain and account into acknowledgement subjects.
 	FullAddresses bool
-	// MaxRequests bounds the queued API calls, MaxInfoRequests the read-only ones among them. [J-128]
+	// MaxRequests bounds the queued API requests, MaxInfoRequests the read-only ones among them. [J-128]
 	MaxRequests, MaxInfoRequests int
-	// MaxBufferedMsgs and MaxBufferedBytes bound what waits for one stream: more is
-	// refused with 429. Publishers of large messages are slowed down before that. [J-30]
+	// MaxBufferedMsgs and MaxBufferedBytes bound the messages queued for one stream: more is refused with 429.
+	// Publishers of large messages are slowed down before that. [J-30]
 	MaxBufferedMsgs, MaxBufferedBytes int
 	// Use loads an account that another server asks about, and blocks until it is loaded. It is nil if
 	// all accounts are loaded at the start.

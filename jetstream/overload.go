@@ -9,11 +9,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
-// When ten thousand calls wait, their callers have timed out long ago. Answering the
-// oldest first would help nobody, and the next ones would wait as long: so all waiting
-// calls are dropped together, and the server answers in time again. [J-128]
+// When ten thousand requests are queued, their clients timed out long ago. Serving the oldest first would help
+// nobody, and later requests would wait just as long. So all queued requests are dropped together, and the
+// server responds in time again. [J-128]
 
-// enqueue hands a call to the workers, or drops it and others with it.
+// enqueue queues a request for the workers. If the queue is full, it drops the request along with the queued
+// ones.
 func (e *Engine) enqueue(p *core.Publisher, who rpc.Caller, r *request) bool {
 	started, dropped := e.admit(who, r)
 	if dropped > 0 {
@@ -26,8 +27,8 @@ func (e *Engine) enqueue(p *core.Publisher, who rpc.Caller, r *request) bool {
 	return started
 }
 
-// admit queues a call, or returns how many calls it dropped because the queue is full. Read-only
-// calls have their own limit; exceeding it drops only read-only calls.
+// admit queues a request, or returns how many requests it dropped because the queue is full. Read-only
+// requests have their own limit; exceeding it drops only read-only requests.
 func (e *Engine) admit(who rpc.Caller, r *request) (started bool, dropped int) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -50,12 +51,12 @@ func (e *Engine) admit(who rpc.Caller, r *request) (started bool, dropped int) {
 	})
 }
 
-// isReadOnly reports whether the call changes nothing. [jetstream-api.md 2]
+// isReadOnly reports whether the request changes nothing. [jetstream-api.md 2]
 func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{"INFO", "NAMES", "LIST"}, r.tokens[min(1, len(r.tokens)-1)])
 }
 
-// finish undoes admit's count of read-only calls.
+// finish undoes admit's count of read-only requests.
 func (r *request) finish() {
 	if r.isReadOnly() {
 		r.engine.infoRequests.Add(-1)

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// purgeAccount answers ACCOUNT.PURGE. The account need not exist any more. In a cluster each server
-// removes its files when it reconciles the deletions. [JC-63]
+// purgeAccount handles ACCOUNT.PURGE. The account need not exist any more. In a cluster each server removes
+// its files when it reconciles the deletions. [JC-63]
 func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	name, deleted := r.tokens[2], 0
 	if ce := r.engine.cluster.Load(); ce != nil {
@@ -29,8 +29,7 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	return err
 }
 
-// purgeHere deletes the streams of an account on a server that is in no cluster, and returns how many
-// there were.
+// purgeHere deletes the streams of an account on a standalone server, and returns how many there were.
 func (e *Engine) purgeHere(account string) (deleted int, err error) {
 	for _, s := range layout.ListStored(e.opts.FS, e.dir(), account) {
 		done, err := e.discardStored(account, &s)

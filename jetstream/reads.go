@@ -10,12 +10,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// ServeDirect implements Host. A mirror may lag behind its origin or still have deleted messages;
-// its direct gets are then answered from the origin. Only a server that has both can detect this,
-// so on other servers the mirror does not answer for its origin. [J-94]
+// ServeDirect implements stream.Host. A mirror may lag behind its origin or still have deleted messages; its
+// direct gets are then served from the origin. Only a server that has both can detect this, so on other
+// servers the mirror does not respond for its origin. [J-94]
 func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
-	shared := acc.engine.cluster.Load() != nil
-	if name != s.Name && shared && acc.stream(name) == nil {
+	clustered := acc.engine.cluster.Load() != nil
+	if name != s.Name && clustered && acc.stream(name) == nil {
 		return []*core.Subscription{}, nil
 	}
 	base := api.Prefix + api.DirectPrefix + name
@@ -24,7 +24,7 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 			from := s
 			if name != s.Name {
 				other := acc.stream(name)
-				if other == nil && shared { // it has gone to another server
+				if other == nil && clustered { // it has moved to another server
 					acc.engine.workers.Go("jetstream mirror", func() { acc.core.Unhandle(sub) })
 					return false
 				}
@@ -42,28 +42,28 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 	return subs, nil
 }
 
-// receiveDirect queues a direct get for the readers. behind is the offset of the requested subject
+// receiveDirect queues a direct get for the readers. offset is that of the requested subject
 // within m.Subject.
-func (acc *account) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg, behind int) bool {
+func (acc *account) receiveDirect(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
 	if len(m.Reply) == 0 {
 		return true
 	}
 	g := &stream.DirectGet{Stream: s, Caller: rpc.CallerOf(p, m)}
 	g.Reply, g.Header, g.Body, g.Needs = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload()), m.NeededPosition()
-	if len(m.Subject) > behind {
-		g.Last = bytes.Clone(m.Subject[behind:])
+	if len(m.Subject) > offset {
+		g.Last = bytes.Clone(m.Subject[offset:])
 	}
 	return acc.engine.enqueueRead(g)
 }
 
-// enqueueRead hands a direct get to the readers.
+// enqueueRead queues a direct get for the readers, and reports whether it did.
 func (e *Engine) enqueueRead(g *stream.DirectGet) bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.started && e.reads.Push(g.Caller, g)
 }
 
-// serveReads answers direct gets. They may wait for the disk, but not for a stream's goroutine.
+// serveReads serves direct gets. They may wait for the disk, but not for a stream's goroutine.
 func (e *Engine) serveReads() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.Work(func(g *stream.DirectGet) {
@@ -74,7 +74,7 @@ func (e *Engine) serveReads() {
 	})
 }
 
-// serveRead answers a direct get, or holds it if its replica is behind the connection's writes.
+// serveRead serves a direct get, or holds it if its replica is behind the connection's writes.
 func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	if g.Serve(p) {
 		return
@@ -84,7 +84,7 @@ func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	}
 }
 
-// noteWritten makes the response carry the position of a stream that the call may have changed.
+// noteWritten makes the response carry the position of a stream that the request may have changed.
 func (r *request) noteWritten(s *stream.Stream) { r.written = r.engine.positionOf(s) }
 
 // noteDeleted makes the response carry a position that only a later stream of that name reaches.
@@ -94,8 +94,8 @@ func (r *request) noteDeleted(name string, created time.Time) {
 	}
 }
 
-// positionOf returns the position that acknowledges the changes of a stream so far. A single server
-// needs none.
+// positionOf returns the position that acknowledges the changes of a stream so far. A standalone server needs
+// none.
 func (e *Engine) positionOf(s *stream.Stream) core.Position {
 	if e.cluster.Load() == nil {
 		return core.Position{}

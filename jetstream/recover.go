@@ -23,7 +23,7 @@ func (acc *account) recover() {
 	}
 }
 
-// recoverStreams opens what is in the account's folder; change is held.
+// recoverStreams opens what is in the account's directory; change is held.
 func (acc *account) recoverStreams() {
 	e, dir := acc.engine, acc.directory()
 	names, err := e.opts.FS.List(dir)
@@ -58,15 +58,15 @@ func (acc *account) recoverStreams() {
 // resumeSources resumes mirrors and sources. They use the API, which must already be served.
 func (acc *account) resumeSources() {
 	for _, s := range acc.list() {
-		if acc.replica(s) == nil { // else whoever leads it copies
+		if acc.replica(s) == nil { // otherwise its leader does the sourcing
 			s.StartSources()
 		}
 	}
 	acc.streamEnv.Readers.Begin()
 }
 
-// recoverDir opens the stream in a folder, and clears away what a crash has left
-// of one. Anything else stays as it is.
+// recoverDir opens the stream in a directory, and removes what a crash has left of one. Anything else stays as
+// it is.
 func (acc *account) recoverDir(dir string) error {
 	what := layout.Look(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
@@ -88,13 +88,14 @@ func (acc *account) recoverDir(dir string) error {
 	return acc.recoverStream(dir)
 }
 
-// reopenStream is recoverStream on a server that already serves: the stream's mirror or sources go on at once.
+// reopenStream is recoverStream on a server that already serves: the stream's mirror or sources resume
+// immediately.
 func (acc *account) reopenStream(dir string) error {
 	if err := acc.recoverStream(dir); err != nil {
 		return err
 	}
 	for _, s := range acc.listUnsorted() {
-		if s.Dir == dir && acc.replica(s) == nil { // else whoever leads it copies
+		if s.Dir == dir && acc.replica(s) == nil { // otherwise its leader does the sourcing
 			s.StartSources()
 		}
 	}
@@ -133,7 +134,7 @@ func (acc *account) recoverStream(dir string) error {
 		return err
 	}
 	if err = s.RecoverConsumers(); err == nil {
-		err = acc.listUnassignedStreams(s)
+		err = acc.assignRecovered(s)
 	}
 	if err != nil {
 		for _, c := range s.SortedConsumers() {

@@ -16,7 +16,7 @@ func (e *Engine) stats() api.ServerStats {
 		API: api.Stats{Level: api.Level, Total: e.apiTotal.Load(), Errors: e.apiErrors.Load()},
 	}
 	if ce := e.cluster.Load(); ce != nil {
-		st.HAAssets = ce.replicas.Count() + 1 // with the list of streams
+		st.HAAssets = ce.replicas.Count() + 1 // plus the meta group
 	}
 	for _, acc := range e.accountList() {
 		st.Accounts++
@@ -44,10 +44,10 @@ func (e *Engine) Varz() api.Varz {
 // Jsz returns the /jsz page. [J-57]
 func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.opts.Limits.Shown(), Meta: e.metaGroup()}
-	tenants := e.accountList()
-	slices.SortFunc(tenants, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
+	accounts := e.accountList()
+	slices.SortFunc(accounts, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
 	led := 0
-	for _, acc := range tenants {
+	for _, acc := range accounts {
 		for _, s := range acc.list() {
 			st := s.Messages.State()
 			p.Streams++
@@ -63,23 +63,23 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	if o.Raft {
 		p.StreamsLed, p.ConsumersLed = e.countLed(), led
 	}
-	p.Total = len(tenants)
+	p.Total = len(accounts)
 	if o.Busiest > 0 {
-		addBusiest(p, tenants, o.Busiest)
+		addBusiest(p, accounts, o.Busiest)
 		return p
 	}
 	if o.Account != "" {
-		tenants = slices.DeleteFunc(tenants, func(acc *account) bool { return acc.name != o.Account })
+		accounts = slices.DeleteFunc(accounts, func(acc *account) bool { return acc.name != o.Account })
 	} else if !o.Accounts && !o.Streams && !o.Consumers {
 		return p
 	} else {
 		if o.Limit <= 0 {
 			o.Limit = 1024
 		}
-		from := min(max(o.Offset, 0), len(tenants))
-		tenants = tenants[from : from+min(o.Limit, len(tenants)-from)] // from+o.Limit may overflow
+		from := min(max(o.Offset, 0), len(accounts))
+		accounts = accounts[from : from+min(o.Limit, len(accounts)-from)] // from+o.Limit may overflow
 	}
-	for _, acc := range tenants {
+	for _, acc := range accounts {
 		p.Details = append(p.Details, acc.detail(o))
 	}
 	return p
@@ -106,7 +106,7 @@ func (acc *account) detail(o api.JszOptions) *api.AccountDetail {
 	return d
 }
 
-// streamDetail returns one stream of the page, nil if it is gone.
+// streamDetail returns one stream of the page, nil if it was closed.
 func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.StreamDetail {
 	var info api.StreamInfo
 	if s.Describe(&info, nil, nil) != nil {
@@ -165,7 +165,7 @@ func (e *Engine) Health(account, stream, consumer string) []api.HealthProblem {
 
 // findProblems is Health for what is open or offline on this server.
 func (e *Engine) findProblems(account, stream, consumer string) []api.HealthProblem {
-	if list := append(e.metaProblems(), e.standby.Problems(account)...); len(list) > 0 {
+	if list := append(e.metaProblems(), e.standby.healthProblems(account)...); len(list) > 0 {
 		return list
 	}
 	if account == "" {

@@ -13,45 +13,45 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// request is an API call on its way to a worker.
+// request is an API request, from its arrival to its response.
 type request struct {
 	engine     *Engine
-	core       *core.Account // the caller's, nil until it is in use
-	owner      string        // the same by name, of a call that came by a link
+	core       *core.Account // the client's; nil until identify has resolved it
+	owner      string        // the name of that account, if the request arrived over a link
 	account    *account      // nil if the account has no JetStream
 	subject    string
 	tokens     []string // after $JS.API.
 	reply      string
 	header     []byte
 	payload    []byte
-	info       json.RawMessage // the caller's client info
+	info       json.RawMessage // the client's info
 	publish    *core.Publisher // the worker's
 	quiet      bool            // a success is not audited
 	after      func()          // runs after a successful reply, nil for none
-	endpoint   *endpoint       // the matching entry of calls
-	responded  bool            // the answer is on its way
-	direct     bool            // the caller is connected to this server
-	watch      bool            // it came by an import on this server, and is not watched yet
+	endpoint   *endpoint       // the matching entry of endpoints
+	responded  bool            // the response was sent, or is left to another server
+	direct     bool            // the client is connected to this server
+	watch      bool            // it arrived through an import on this server; the repeater does not watch it yet
 	held       bool            // it has already waited for a leader
 	forwarding                 // set if another server forwarded it
 
-	responseHeader []byte        // of a success, nil for none
-	written        core.Position // of the stream that the call has changed, zero for none
+	responseHeader []byte        // header of a successful response; may be nil
+	written        core.Position // of the stream that the request has changed, zero for none
 }
 
-// response is the response to a call. All responses share the fields of api.Response.
+// response is the response to a request. All responses share the fields of api.Response.
 type response interface{ Head() *api.Response }
 
-// endpoint is one call of the API.
+// endpoint is one subject of the API and its handler.
 type endpoint struct {
 	pattern string // after $JS.API.
 	system  bool   // of the system account
-	typ     string // middle part of the answer's type
+	typ     string // middle part of the response's type
 	make    func() response
 	run     func(r *request, resp response) *api.Error
 }
 
-// newEndpoint builds a call from a handler with its own response type.
+// newEndpoint builds an endpoint from a handler with its own response type.
 func newEndpoint[T any, P interface {
 	*T
 	response
@@ -62,7 +62,7 @@ func newEndpoint[T any, P interface {
 	}
 }
 
-// endpoints lists the API's calls; any other subject gets no reply. [J-1] [jetstream-api.md 2]
+// endpoints lists the API's subjects; any other gets no response. [J-1] [jetstream-api.md 2]
 var endpoints = []endpoint{
 	newEndpoint("INFO", "account_info", accountInfo),
 	newEndpoint("STREAM.CREATE.*", "stream_create", createStream),
@@ -101,7 +101,7 @@ var endpoints = []endpoint{
 	newSystemEndpoint(newEndpoint("ACCOUNT.STREAM.CANCEL_MOVE.*.*", "stream_cancel_move", cancelMove)),
 }
 
-// newSystemEndpoint restricts a call to the system account; other accounts get no reply. [JC-62]
+// newSystemEndpoint restricts an endpoint to the system account; other accounts get no response. [JC-62]
 func newSystemEndpoint(c endpoint) endpoint {
 	c.system = true
 	return c
@@ -115,13 +115,13 @@ func (e *Engine) subscribe() error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.subs = append(e.subs, handled{e.system, sub})
+	e.subs = append(e.subs, internalSub{e.system, sub})
 	return nil
 }
 
-// ignoreRequest accepts and discards requests under $JS.API, so that unknown calls do not get "no
-// responders". Pulls and direct gets are exempt. So are trace-only requests, which do not reach the
-// API in the system account. [J-1] [T-43]
+// ignoreRequest accepts and discards requests under $JS.API, so that unknown requests do not get "no
+// responders". Pulls and direct gets are exempt. So are trace-only requests, which do not reach the API in the
+// system account. [J-1] [T-43]
 func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	if m.Trace != nil && m.Trace.Only() {
 		return false
@@ -130,7 +130,7 @@ func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.
 	return !strings.HasPrefix(rest, api.PullPrefix) && !strings.HasPrefix(rest, api.DirectPrefix)
 }
 
-// receive is the handler of all API calls. It runs on the publisher's goroutine.
+// receive is the handler of all API requests. It runs on the publisher's goroutine.
 func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	rest := string(m.Subject[len(api.Prefix):])
 	if strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix) {
@@ -154,8 +154,8 @@ func (e *Engine) receive(p *core.Publisher, _ *core.Subscription, m *core.Msg) b
 	return e.enqueue(p, rpc.CallerOf(p, m), r)
 }
 
-// identify resolves the caller's account and the tenant that the call is about, and reports whether the
-// account exists.
+// identify resolves the client's account and the account that the request is about, and reports whether the
+// client's account exists.
 func (r *request) identify() bool {
 	e := r.engine
 	if r.core == nil {
@@ -171,7 +171,7 @@ func (r *request) identify() bool {
 	return true
 }
 
-// namesAccount reports whether the call is one of the system account about another account's stream.
+// namesAccount reports whether the request is one of the system account about another account's stream.
 func (r *request) namesAccount() bool { return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM" }
 
 // findAccount returns an account, nil if there is none. It may not have been used on this server before.
@@ -182,7 +182,7 @@ func (e *Engine) findAccount(name string) *core.Account {
 	return e.broker.LookupAccount(name)
 }
 
-// serveRequests works on API calls.
+// serveRequests handles queued requests until the queue is closed.
 func (e *Engine) serveRequests() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.requests.Work(func(r *request) {
@@ -193,7 +193,7 @@ func (e *Engine) serveRequests() {
 	})
 }
 
-// handle serves the call. A panic fails this call only.
+// handle serves the request. A panic fails this request only.
 func (r *request) handle() {
 	err := r.publish.Guard("JetStream API request", r.subject, r.serve)
 	if err != nil && r.endpoint != nil && !r.responded {
@@ -202,7 +202,7 @@ func (r *request) handle() {
 	}
 }
 
-// serve looks up the call, runs it and replies. [J-7] [J-8]
+// serve finds the request's endpoint, runs it and responds. [J-7] [J-8]
 func (r *request) serve() {
 	c := r.findEndpoint()
 	if c == nil || !r.identify() {
@@ -225,7 +225,7 @@ func (r *request) serve() {
 	}
 	if !r.responded {
 		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && api.ChangesSubjects(c.typ) {
-			await(r.account.core) // or a caller that goes on to use them may meet "no responders"
+			await(r.account.core) // or a client that uses the subjects next may get "no responders"
 		}
 		r.respond(resp, err)
 	}
@@ -235,7 +235,7 @@ func (r *request) serve() {
 	}
 }
 
-// respond answers the call, and publishes it as an audit event.
+// respond sends the response, and publishes the audit advisory.
 func (r *request) respond(resp response, err *api.Error) {
 	r.responded = true
 	typ, header := api.TypeOf(r.endpoint.typ), r.responseHeader
@@ -269,7 +269,7 @@ func (r *request) respond(resp response, err *api.Error) {
 	}
 }
 
-// findEndpoint looks the call up.
+// findEndpoint returns the endpoint for the request's subject, or nil.
 func (r *request) findEndpoint() *endpoint {
 	name := r.subject[len(api.Prefix):]
 	for i := range endpoints {
@@ -280,8 +280,8 @@ func (r *request) findEndpoint() *endpoint {
 	return nil
 }
 
-// checkEndpoint returns the error that rejects a call before it runs, or nil. A consumer create request
-// is checked for valid JSON first. [jetstream-api.md 1]
+// checkEndpoint returns the error that rejects a request before it runs, or nil. A consumer create request is
+// checked for valid JSON first. [jetstream-api.md 1]
 func (r *request) checkEndpoint(c *endpoint) *api.Error {
 	if c.typ == "consumer_create" {
 		if err := r.decode(new(api.ConsumerRequest)); err != nil {
@@ -319,7 +319,7 @@ func (r *request) decodeOptional(into any) *api.Error {
 	return api.DecodeOptional(r.payload, into, r.engine.opts.Strict)
 }
 
-// count counts the call.
+// count updates the API statistics of the server and the account.
 func (r *request) count(err *api.Error) {
 	r.engine.apiTotal.Add(1)
 	if acc := r.account; acc != nil {
@@ -333,7 +333,7 @@ func (r *request) count(err *api.Error) {
 	}
 }
 
-// stream finds the stream that the call names in its token i.
+// stream finds the stream that the request names in its token i.
 func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 	name := r.tokens[i]
 	if s := r.account.stream(name); s != nil {
@@ -342,13 +342,13 @@ func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 	if why := r.account.offlineReason(name); why != "" {
 		return nil, api.ErrStreamOfflineReason.With(why)
 	}
-	if a := r.account.assignment(name); a != nil && a.StreamConfig != nil { // it has just been closed, to begin or end its group
+	if a := r.account.assignment(name); a != nil && a.StreamConfig != nil { // it is briefly closed while its group is bootstrapped or dissolved
 		return nil, api.ErrClusterNotAvail
 	}
 	return nil, api.ErrStreamNotFound
 }
 
-// accountInfo answers $JS.API.INFO. [J-59]
+// accountInfo handles $JS.API.INFO. [J-59]
 func accountInfo(r *request, resp *api.AccountInfoResponse) *api.Error {
 	acc := r.account
 	all, tiers := acc.usageByTier()

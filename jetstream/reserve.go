@@ -1,8 +1,3 @@
-// Package reserve keeps a server working on a full disk, so that messages can still be removed. [J-70]
-//
-// A file of zeros holds space back (reserve.go). A write that finds no space gets some of it (fs.go).
-// The server then refuses new messages until the file is whole again; in a cluster it does so earlier,
-// while the journal still has space (space.go).
 package jetstream
 
 import (
@@ -17,15 +12,21 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
+// The reserve keeps a server working on a full disk, so that messages can still be removed. [J-70]
+//
+// A file of zeros reserves the space. A write that fails for lack of space gets some of it (reserve_fs.go).
+// The server then refuses new messages until the file has its full size again. A clustered server refuses them
+// earlier, while the journal still has space (reserve_space.go).
+
 const (
 	reserveFileName = "reserve"
-	// maxReserveGrowth is how many times its size the reserve of a busy cluster member may have.
+	// maxReserveGrowth is the factor by which the reserve of a busy clustered server may grow.
 	maxReserveGrowth = 8
 	// reserveChunkBytes is how much of the file is read or written at once.
 	reserveChunkBytes = 256 << 10
 )
 
-// DiskFullRemedy is what the log and /healthz tell the operator of a full disk.
+// DiskFullRemedy is the advice that the log and /healthz give for a full disk.
 const DiskFullRemedy = "free space on it, or purge or delete a stream"
 
 // reserveOptions describe a reserve.
@@ -38,57 +39,57 @@ type reserveOptions struct {
 	// Free returns the free bytes of the disk, and Used those that streams take. Both are nil for a server
 	// that has no journal, and may fill its disk.
 	Free, Used func() int64
-	// Changed is called when IsFull has changed. It must not block, and may be nil.
+	// Changed is called when isFull has changed. It must not block, and may be nil.
 	Changed func()
 }
 
-// reserve is the space that is held back on a disk. Any goroutine may use it.
+// reserve is the space that is reserved on a disk. Any goroutine may use it.
 type reserve struct {
 	// Immutable after construction.
 	opt  reserveOptions
 	name string
 
-	gone    atomic.Bool           // a write has found no space, and the file is not whole again
-	left    atomic.Int64          // bytes in the file; changed under mu
-	written atomic.Int64          // bytes, through FS
-	refused atomic.Pointer[error] // why a message was refused last, nil for none since the last Update
-	space   diskSpace
+	depleted atomic.Bool           // a write ran out of space, and the file has not been restored yet
+	left     atomic.Int64          // bytes in the file; changed under mu
+	written  atomic.Int64          // bytes written through the file system that wrapFS returns
+	refused  atomic.Pointer[error] // why a message was refused last, nil for none since the last update
+	space    diskSpace
 
 	mu    sync.Mutex // held while the file is changed; guards the fields below
-	size  int64      // Options.Size, or 0 if the file is not midge's
-	extra int64      // bytes beyond size, for what a busy server has under way
+	size  int64      // reserveOptions.Size, or 0 if the file is not midge's
+	extra int64      // bytes beyond size, for a busy server's writes in flight
 	ours  bool       // the file was found to be midge's
 
-	// Owned by the caller of Update.
-	told        bool  // that messages are refused
-	lastWritten int64 // written at the last Update
+	// Owned by the caller of update.
+	logged      bool  // the log says that messages are refused
+	lastWritten int64 // written at the last update
 }
 
-// newReserve returns the reserve of a directory. Hold creates its file.
+// newReserve returns the reserve of a directory. fill creates its file.
 func newReserve(opt reserveOptions) *reserve {
 	return &reserve{opt: opt, name: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
 
-// Refuse notes why a message was not stored.
-func (r *reserve) Refuse(err error) { r.refused.Store(&err) }
+// noteRefused records why a message was not stored.
+func (r *reserve) noteRefused(err error) { r.refused.Store(&err) }
 
-// Update is called each second. It logs when messages begin to be refused and when that ends, and
+// update is called each second. It logs when messages begin to be refused and when that ends, and
 // restores the reserve as far as there is space.
-func (r *reserve) Update() {
+func (r *reserve) update() {
 	r.logRefusals()
 	written := r.written.Load()
-	if r.growFor(written-r.lastWritten) || r.gone.Load() {
-		r.Hold()
+	if r.growFor(written-r.lastWritten) || r.depleted.Load() {
+		r.fill()
 	}
 	r.lastWritten = written
-	r.forgetTaken()
+	r.expireClaims()
 }
 
 func (r *reserve) logRefusals() {
 	cause := r.refused.Swap(nil)
-	full := r.IsFull() || cause != nil && vfs.NoRoom(*cause)
+	full := r.isFull() || cause != nil && vfs.NoRoom(*cause)
 	switch refuses := full || cause != nil; {
-	case refuses == r.told:
+	case refuses == r.logged:
 		return
 	case full:
 		r.opt.Log.Warnf("JetStream: the disk is full, messages are refused: %s", DiskFullRemedy)
@@ -97,14 +98,14 @@ func (r *reserve) logRefusals() {
 	default:
 		r.opt.Log.Noticef("JetStream: messages are stored again")
 	}
-	r.told = !r.told
+	r.logged = !r.logged
 }
 
-// growFor reports whether the reserve is to grow after a second in which some bytes were written. A
-// cluster cannot take back what is under way when something else fills the disk, and that is less
-// than it writes in a second.
+// growFor reports whether the reserve should grow, given the bytes written in the last second. When something
+// else fills the disk, a cluster cannot abort its writes in flight, and those are less than it writes in a
+// second.
 func (r *reserve) growFor(written int64) bool {
-	if r.opt.Free == nil || written < r.left.Load()/2 || r.IsFull() {
+	if r.opt.Free == nil || written < r.left.Load()/2 || r.isFull() {
 		return false
 	}
 	extra := min(written, r.opt.Free()/maxReserveGrowth)
@@ -114,8 +115,8 @@ func (r *reserve) growFor(written int64) bool {
 	return r.size+r.extra > r.left.Load()
 }
 
-// IsMissing reports whether there is no reserve yet.
-func (r *reserve) IsMissing() bool {
+// isMissing reports whether there is no reserve yet.
+func (r *reserve) isMissing() bool {
 	f, err := r.opt.FS.Open(r.name)
 	if err == nil {
 		err = f.Close()
@@ -123,17 +124,17 @@ func (r *reserve) IsMissing() bool {
 	return errors.Is(err, vfs.ErrNotExist)
 }
 
-// Hold creates the reserve or restores it, as far as there is space. If that fails for another
+// fill creates the reserve or restores it, as far as there is space. If that fails for another
 // reason, the server does without.
-func (r *reserve) Hold() {
-	defer r.look()
+func (r *reserve) fill() {
+	defer r.checkSpace()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.size == 0 {
 		return
 	}
-	if err := r.fillLocked(); vfs.NoRoom(err) || !vfs.Short(err) { // short of something else: as before
-		r.gone.Store(vfs.NoRoom(err) && r.left.Load() < r.size)
+	if err := r.fillLocked(); vfs.NoRoom(err) || !vfs.Short(err) { // any other shortage leaves the state unchanged
+		r.depleted.Store(vfs.NoRoom(err) && r.left.Load() < r.size)
 	}
 }
 
@@ -178,23 +179,23 @@ func isBlank(f vfs.File, size int64) bool {
 }
 
 const (
-	// slackBytes is given up beyond what a write needs, for the file system's own records.
+	// slackBytes is released beyond what a write needs, for the file system's own records.
 	slackBytes = 32 << 10
 	// smallReserveBytes is the most that one write gets of the last quarter of the reserve, which is kept for
 	// purges, deletes, elections and restarts.
 	smallReserveBytes = 64 << 10
 )
 
-// release gives up space for a write of some bytes, and reports whether it could. It gives no more than
-// that, since whatever has filled the disk may take all that it finds.
+// release frees space for a write of need bytes, and reports whether it could. It frees no more than that,
+// since whatever has filled the disk may take all the space it finds.
 func (r *reserve) release(need int) bool {
-	defer r.look()
+	defer r.checkSpace()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.size == 0 {
 		return false
 	}
-	r.gone.Store(true)
+	r.depleted.Store(true)
 	r.extra = 0
 	left := r.left.Load()
 	rest := max(left-int64(need)-slackBytes, 0)

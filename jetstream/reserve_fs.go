@@ -2,15 +2,15 @@ package jetstream
 
 import "github.com/midge-nats/midge/jetstream/vfs"
 
-// FS returns the disk with calls that take from the reserve when they find no space.
-func (r *reserve) FS() vfs.FS { return &reserveFS{r.opt.FS, r} }
+// wrapFS returns a file system whose operations draw on the reserve when they run out of space.
+func (r *reserve) wrapFS() vfs.FS { return &reserveFS{r.opt.FS, r} }
 
 type reserveFS struct {
 	vfs.FS
 	reserve *reserve
 }
 
-// retry repeats a call that needs little space for as long as the reserve has any.
+// retry repeats an operation that needs little space, for as long as the reserve has any.
 func (r *reserve) retry(call func() error) error {
 	err := call()
 	for vfs.NoRoom(err) && r.release(0) {

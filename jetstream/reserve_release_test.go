@@ -17,8 +17,8 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 	}
 	disk := &vfs.Faults{FS: mem}
 	r := newReserve(reserveOptions{FS: disk, Dir: "data", Size: size, Log: new(testutil.Log)})
-	r.Hold()
-	f, err := r.FS().Create("data/file")
+	r.fill()
+	f, err := r.wrapFS().Create("data/file")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,11 +33,11 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 	} {
 		disk.SetHook(vfs.FailNth(vfs.OpWrite, "file", 1, false, vfs.ErrNoSpace))
 		n, err := f.WriteAt(make([]byte, x.write), 0)
-		if left := len(mem.Bytes("data/reserve")); left != x.left || (err != nil) != x.fails || err == nil && n != x.write || !r.IsFull() {
+		if left := len(mem.Bytes("data/reserve")); left != x.left || (err != nil) != x.fails || err == nil && n != x.write || !r.isFull() {
 			t.Fatalf("a write of %d bytes: %d, %v, and %d are left, want %d", x.write, n, err, left, x.left)
 		}
 	}
-	if r.Update(); r.IsFull() || len(mem.Bytes("data/reserve")) != size {
+	if r.update(); r.isFull() || len(mem.Bytes("data/reserve")) != size {
 		t.Error("the reserve is not restored")
 	}
 }
@@ -54,14 +54,14 @@ func TestHeadroom(t *testing.T) {
 		FS: mem, Dir: "data", Size: 4 << 20, Log: new(testutil.Log),
 		Free: func() int64 { return free }, Used: func() int64 { return 80<<20 - free }, Changed: func() { changes++ },
 	})
-	if r.Hold(); !r.Admits(1 << 20) {
+	if r.fill(); !r.admits(1 << 20) {
 		t.Error("a message is refused with a quarter of the disk free")
 	}
 	free = 9 << 20
-	if r.Update(); r.Admits(1) || changes != 1 {
+	if r.update(); r.admits(1) || changes != 1 {
 		t.Errorf("a message is admitted with less than an eighth free, after %d changes", changes)
 	}
-	if !r.Takes(5<<20) || r.Takes(1<<20) {
+	if !r.claimSpace(5<<20) || r.claimSpace(1<<20) {
 		t.Error("want space for 5 MB twice, and no more")
 	}
 }

@@ -119,10 +119,10 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 		log := new(testutil.Log)
 		r := newReserve(reserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
-			r.Refuse(fmt.Errorf("%w: %w", store.ErrFull, cause))
-			r.Update()
+			r.noteRefused(fmt.Errorf("%w: %w", store.ErrFull, cause))
+			r.update()
 		}
-		r.Update()
+		r.update()
 		if got := log.String(); strings.Count(got, want) != 1 || !strings.Contains(got, "stored again") || strings.Contains(got, "disk is full") != vfs.NoRoom(cause) {
 			t.Errorf("%v: the log says\n%s", cause, got)
 		}

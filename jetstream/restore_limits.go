@@ -9,28 +9,28 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A restore that finds no room checks again for between one and three times spaceTimeout. Replicas
-// of a stream that was just deleted go meanwhile. Restores that compete for the room give up at
-// different times, so that one of them gets it.
+// A restore that finds no space checks again for between one and three times spaceTimeout. Replicas of a
+// stream that was just deleted are removed meanwhile. Restores that compete for the space give up at different
+// times, so that one of them gets it.
 const (
 	spaceTimeout = 250 * time.Millisecond
 	restorePoll  = 20 * time.Millisecond
 )
 
-// restoreLimits holds what an archive brings to the limits of publishes and of new consumers. It
-// implements takeover.Limits.
+// restoreLimits applies the limits of publishes and of new consumers to the contents of an archive. It
+// implements migrate.Limits.
 type restoreLimits struct {
 	account *account
 	stream  *stream.Stream
 
-	// unreplicated is this restore's part of tenant.unreplicated, in bytes.
+	// unreplicated is this restore's part of account.unreplicated, in bytes.
 	unreplicated int64
-	// elsewhere is what the account had on other servers when they were asked, nil before that. What
-	// they report by themselves is a second old, in which a restore can store any amount.
+	// elsewhere is the account's usage on other servers, nil until it has been requested. Their periodic
+	// reports are up to a second old, and a restore can store any amount in that time.
 	elsewhere *rpc.UsageByTier
 }
 
-// AdmitBytes implements takeover.Limits.
+// AdmitBytes implements migrate.Limits.
 func (l *restoreLimits) AdmitBytes(size int64) error {
 	acc, c := l.account, l.stream.Config()
 	others := int64(l.stream.Messages.State().Bytes) * int64(c.Replicas-1)
@@ -78,7 +78,7 @@ func (l *restoreLimits) admitTotal() error {
 // release stops counting the replicas in advance.
 func (l *restoreLimits) release() { l.account.unreplicated.Add(l.stream.Config(), -l.unreplicated) }
 
-// PrepareConsumer implements takeover.Limits.
+// PrepareConsumer implements migrate.Limits.
 func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
 	env := l.account.consumerEnv(l.stream)
 	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
@@ -97,7 +97,7 @@ func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) err
 	return nil
 }
 
-// AdmitConsumer implements takeover.Limits.
+// AdmitConsumer implements migrate.Limits.
 func (l *restoreLimits) AdmitConsumer(name string, cfg *api.ConsumerConfig) error {
 	if l.stream.Consumer(name) != nil {
 		return api.ErrConsumerAlreadyExists

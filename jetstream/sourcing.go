@@ -20,11 +20,11 @@ func identity(s *stream.Stream) string {
 	return layout.Identity(s.Env.Account.Name(), s.Name, s.Created)
 }
 
-// identifyStream adds the stream's identity to the reply. It refuses a mirror or source that has
-// been reading an earlier stream of this name.
+// identifyStream adds the stream's identity to the response. It refuses a mirror or source that has been
+// reading an earlier stream of this name.
 func (r *request) identifyStream(s *stream.Stream) *api.Error {
 	own := identity(s)
-	if copied := protocol.HeaderValue(r.header, api.StreamIdentityHeader); len(copied) > 0 && string(copied) != own {
+	if known := protocol.HeaderValue(r.header, api.StreamIdentityHeader); len(known) > 0 && string(known) != own {
 		return api.ErrConsumerStreamIdentityMismatch.With(own)
 	}
 	r.responseHeader = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": " + own + "\r\n\r\n")

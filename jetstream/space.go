@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 )
 
-// This file has what a server does about full disks, its own and those of others. [J-70]
+// This file handles full disks, the server's own and those of others. [J-70]
 
 // Estimates of the disk space that a new replica and a new consumer take, in bytes.
 const (
@@ -23,7 +23,7 @@ var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 func (e *Engine) newReserve() *reserve {
 	o := &e.opts
 	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes}
-	if e.isClustered() && o.Free != nil {
+	if e.isClusterConfigured() && o.Free != nil {
 		opt.Free, opt.Used = func() int64 { return o.Free(o.Dir) }, e.disk.Load
 	}
 	opt.Changed = func() {
@@ -42,7 +42,7 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if !isOnDisk(c) {
 		return false
 	}
-	if !acc.engine.reserve.Admits(size) {
+	if !acc.engine.reserve.admits(size) {
 		return true
 	}
 	ce := acc.engine.cluster.Load()
@@ -54,7 +54,7 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 }
 
 // IsDiskFull implements stream.Space.
-func (acc *account) IsDiskFull() bool { return acc.engine.reserve.IsFull() }
+func (acc *account) IsDiskFull() bool { return acc.engine.reserve.isFull() }
 
 // avoidFullDisks keeps a replicated stream working while disks are full: a server with space leads it if
 // that helps, and otherwise it can at least be purged.
@@ -64,7 +64,7 @@ func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
 	case !st.HasFullDisk():
 	case st.LacksSpace(rep.Wanted()):
 		rep.YieldIfStalled()
-	case rep.Leadership().Leads && ce.engine.reserve.IsFull():
+	case rep.Leadership().Leads && ce.engine.reserve.isFull():
 		able := slices.DeleteFunc(rep.Progress(), func(c raft.Progress) bool { return st.IsDiskFull(c.Server) })
 		if server := st.Successor(able, new(api.StepDownRequest)); server != "" {
 			rep.PrepareTransferTo(server)
@@ -72,13 +72,13 @@ func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
 	}
 }
 
-// spaceProblems returns what /healthz says of a full disk. It is no error while the server can purge
-// and delete: a readiness probe would take away the way out.
+// spaceProblems returns what /healthz says of a full disk. It is no error while the server can purge and
+// delete: a readiness probe would cut off the clients that can free space.
 func (e *Engine) spaceProblems() []api.HealthProblem {
 	if ce := e.cluster.Load(); ce != nil && ce.node.Stalled() > stalledTimeout {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream cannot write its journal: free space on the disk"}}
 	}
-	if e.reserve.IsFull() {
+	if e.reserve.isFull() {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream refuses messages, since the disk is full: " + DiskFullRemedy, Notice: true}}
 	}
 	return nil

@@ -140,8 +140,8 @@ func (s *Standby) claimLocked() *api.Claim {
 	return &api.Claim{Since: s.record.Since, Streams: true}
 }
 
-// Former returns the server that this one has stood by for, "" for none.
-func (s *Standby) Former() string {
+// formerLeader returns the server that this one has stood by for, "" for none.
+func (s *Standby) formerLeader() string {
 	var r standbyRecord
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
 	if err != nil || json.Unmarshal(m.Data, &r) != nil {
@@ -255,8 +255,8 @@ func (s *Standby) rememberLocked() {
 	}
 }
 
-// NoteStreams notes, with the first stream, that this server leads.
-func (s *Standby) NoteStreams() {
+// noteStreams notes, with the first stream, that this server leads.
+func (s *Standby) noteStreams() {
 	if s.opt.InUse != nil {
 		return
 	}
@@ -284,10 +284,10 @@ func rivalText(server string) string {
 	return fmt.Sprintf("JetStream is on at server %q as well: both respond to the same requests. Take jetstream out of its configuration", server)
 }
 
-// Problems returns the health problems of a server that stands by, and of others that should.
+// healthProblems returns the health problems of a server that stands by, and of others that should.
 // Standing by is not a fault, and an orchestrator must not replace a server for it; but a check
 // that names an account fails, since its streams are not here.
-func (s *Standby) Problems(account string) []api.HealthProblem {
+func (s *Standby) healthProblems(account string) []api.HealthProblem {
 	var list []api.HealthProblem
 	s.mu.Lock()
 	defer s.mu.Unlock()

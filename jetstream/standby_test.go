@@ -59,17 +59,17 @@ func TestLeaderComplains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newServer(vfs.NewMem())
 		e.Recall(false)
-		e.NoteStreams()
+		e.noteStreams()
 		early := &api.Claim{Since: time.Now().Add(-time.Hour)}
-		if e.NoteClaim("other", early) || len(e.Problems("")) != 0 {
-			t.Errorf("with one that has just come: %+v", e.Problems(""))
+		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 0 {
+			t.Errorf("with one that has just come: %+v", e.healthProblems(""))
 		}
 		<-time.After(rivalTimeout)
-		if e.NoteClaim("other", early) || len(e.Problems("")) != 1 {
-			t.Errorf("with two that serve: %+v", e.Problems(""))
+		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 1 {
+			t.Errorf("with two that serve: %+v", e.healthProblems(""))
 		}
-		if e.NoteClaim("other", nil) || len(e.Problems("")) != 0 {
-			t.Errorf("with one that serves: %+v", e.Problems(""))
+		if e.NoteClaim("other", nil) || len(e.healthProblems("")) != 0 {
+			t.Errorf("with one that serves: %+v", e.healthProblems(""))
 		}
 		if e.NoteClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true}); e.Claim() != nil {
 			t.Error("the one who has had streams longer does not lead")
