@@ -81,9 +81,7 @@ func (acc *account) registerStream(s *stream.Stream) {
 	acc.streams[s.Name] = s
 	acc.mu.Unlock()
 	acc.engine.standby.noteStreams()
-	if ce := acc.engine.cluster.Load(); ce != nil {
-		ce.allAssigned.Store(false)
-	}
+	acc.engine.recheckAssigned()
 }
 
 // list returns the streams, sorted by name.
@@ -124,12 +122,7 @@ func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 // Refuses implements stream.Host. In a tier a message counts once, whatever its number of replicas. [J-25]
 // [JC-65]
 func (acc *account) Refuses(c *api.StreamConfig, size int64) *api.Error {
-	return acc.checkStorage(c, size, func(tier int) int64 {
-		if ce := acc.engine.cluster.Load(); ce != nil {
-			return ce.elsewhere.OfAccount(acc.name, tier).Of(c.Storage)
-		}
-		return 0
-	})
+	return acc.checkStorage(c, size, func(tier int) int64 { return acc.storedElsewhere(tier, c.Storage) })
 }
 
 // checkStorage returns an error if size more bytes exceed a limit of the server or the account.

@@ -19,7 +19,7 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if q.Config.Replicas > 1 && r.engine.cluster.Load() == nil {
+	if q.Config.Replicas > 1 && !r.engine.clustered() {
 		return api.ErrStreamReplicasNotSupported
 	}
 	token := 2
@@ -253,7 +253,7 @@ func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
 		i.Config = c.Config()
 		resp.Consumers = append(resp.Consumers, i)
 	})
-	if err == api.ErrStreamNotFound && r.engine.cluster.Load() != nil {
+	if err == api.ErrStreamNotFound && r.engine.clustered() {
 		resp.Limit, err = api.ListPage, nil
 	}
 	return err

@@ -44,7 +44,7 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	if acc.findConfig(name) != nil || acc.offlineReason(name) != "" {
 		return api.ErrStreamNameExistRestoreFailed
 	}
-	if r.engine.cluster.Load() == nil {
+	if !r.engine.clustered() {
 		q.Config.Replicas = min(q.Config.Replicas, 1) // a cluster's backup, on a single server
 	}
 	rs := &restore{engine: r.engine, account: acc, config: &q.Config, servers: r.Servers, client: r.info, start: time.Now().UTC()}

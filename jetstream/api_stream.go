@@ -58,7 +58,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	resp.DidCreate = true
 	r.noteWritten(s)
-	if r.engine.cluster.Load() != nil {
+	if r.engine.clustered() {
 		resp.Cluster = acc.clusterInfo(s)
 	}
 	s.DescribeSources(&resp.StreamInfo) // clients check their request against it
@@ -86,7 +86,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string) (s *
 	if err != nil {
 		return nil, false, err
 	}
-	if q.Replicas > 1 && acc.engine.cluster.Load() == nil {
+	if q.Replicas > 1 && !acc.engine.clustered() {
 		return nil, false, api.ErrStreamReplicasNotSupported
 	}
 	q.Stamp()
@@ -251,7 +251,7 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string) (*stream.St
 // assignNew records a stream that is created or restored in the meta group, whose leader checks the account's
 // limits once more. If servers has more than one, the stream is then scaled up to them.
 func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
-	if acc.engine.cluster.Load() == nil {
+	if !acc.engine.clustered() {
 		return nil
 	}
 	here := &meta.Assignment{Record: &meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
@@ -292,7 +292,7 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	r.adviseStream(s.Name, "UPDATED", "modify")
 	s.DescribeSources(&resp.StreamInfo)
 	resp.Domain = r.engine.opts.Domain
-	if r.engine.cluster.Load() != nil {
+	if r.engine.clustered() {
 		resp.Cluster = acc.clusterInfo(s)
 	}
 	return err
@@ -301,7 +301,7 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 // changeStream replaces the configuration of a stream.
 func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	old := s.Config()
-	if next.Replicas > 1 && acc.engine.cluster.Load() == nil {
+	if next.Replicas > 1 && !acc.engine.clustered() {
 		return api.ErrStreamReplicasNotSupported
 	}
 	if err := api.CheckUpdate(old, next); err != nil {
@@ -372,10 +372,8 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if ce := r.engine.cluster.Load(); ce != nil {
-		if err := ce.registrar.Unassign(acc.name, s.Name, identity(s), r.reply); err != nil {
-			return err
-		}
+	if err := acc.unassign(s, r.reply); err != nil {
+		return err
 	}
 	if err := acc.removeStream(s); err != nil {
 		return api.ErrStreamDelete.With(err)

@@ -72,6 +72,15 @@ const (
 	describeMethod = "describe" // stream infos; the body is a describeRequest
 )
 
+// clustered reports whether this server has joined a cluster. Start does that, if one is configured.
+func (e *Engine) clustered() bool { return e.cluster.Load() != nil }
+
+// isMetaUsable reports whether this server is clustered, and its meta group has been bootstrapped.
+func (e *Engine) isMetaUsable() bool {
+	ce := e.cluster.Load()
+	return ce != nil && ce.node.State().Usable
+}
+
 // startCluster joins the other servers, or begins to wait for them.
 func (e *Engine) startCluster() error {
 	if !e.isClusterConfigured() {
@@ -124,11 +133,15 @@ func (e *Engine) startCluster() error {
 }
 
 // leaveCluster transfers the meta leadership and leaves the cluster. No requests are sent afterwards.
-func (ce *clusterEngine) leaveCluster() {
-	ce.engine.broker.SetStreams(nil)
+func (e *Engine) leaveCluster() {
+	ce := e.cluster.Load()
+	if ce == nil {
+		return
+	}
+	e.broker.SetStreams(nil)
 	ce.reconciler.Stop()
 	if err := ce.node.Close(); err != nil {
-		ce.engine.log.Errorf("JetStream: close the meta store: %v", err)
+		e.log.Errorf("JetStream: close the meta store: %v", err)
 	}
 	close(ce.stop)
 	ce.rpc.Close()
@@ -218,16 +231,38 @@ func (acc *account) assign(s *stream.Stream, c *api.StreamConfig) *api.Error {
 	return ce.registrar.Assign(acc.name, &entry, c, offered)
 }
 
+// unassign records in the meta group that a stream is deleted, by the request with the given reply subject.
+// On a standalone server it does nothing.
+func (acc *account) unassign(s *stream.Stream, reply string) *api.Error {
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		return ce.registrar.Unassign(acc.name, s.Name, identity(s), reply)
+	}
+	return nil
+}
+
+// unassignAll records in the meta group that all streams of an account are deleted, and returns how many
+// there were. The server must be clustered.
+func (e *Engine) unassignAll(account string) (int, *api.Error) {
+	return e.cluster.Load().registrar.DeleteAll(account)
+}
+
 // maintenanceInterval is how often a server does its periodic work for the cluster.
 const maintenanceInterval = time.Second
 
-// startMaintenance starts the background work, once the streams on disk are open.
-func (ce *clusterEngine) startMaintenance() {
+// startClusterWork starts the background work, once the streams on disk are open.
+func (e *Engine) startClusterWork() {
+	ce := e.cluster.Load()
+	if ce == nil {
+		return
+	}
 	ce.reconciler.Start()
 	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
-	ce.engine.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.offerStreams) })
+	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.offerStreams) })
 	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
-	ce.engine.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })
+	e.broker.Go("jetstream orphans", func() { group.Every(maintenanceInterval, ce.stop, ce.recoverOrphans) })
+	ce.replicas.Urgent = func() bool { return ce.node.State().HasFullDisk() }
+	e.broker.Go("jetstream replicas", func() { ce.replicas.SaveAll(ce.stop) })
+	e.broker.Go("jetstream regroup", func() { ce.regroup.Run(ce.stop) })
 }
 
 // maintain does the periodic work for all accounts, so it must not wait for one of them, or for another server.
@@ -257,6 +292,13 @@ func (ce *clusterEngine) maintain() {
 		}
 		ce.placer.Remember(ce.node)
 	})
+}
+
+// recheckAssigned makes offerStreams check the local streams again.
+func (e *Engine) recheckAssigned() {
+	if ce := e.cluster.Load(); ce != nil {
+		ce.allAssigned.Store(false)
+	}
 }
 
 // offerStreams offers the streams of this server that the meta group lacks.
@@ -349,7 +391,10 @@ func (acc *account) assignRecovered(s *stream.Stream) error {
 
 // holdsStreams reports whether this server holds its streams back. A former standby may have
 // streams with the same names as the server it stood by for, whose streams win: it waits for them.
-func (ce *clusterEngine) holdsStreams() bool { return ce.held.Load() }
+func (e *Engine) holdsStreams() bool {
+	ce := e.cluster.Load()
+	return ce != nil && ce.held.Load()
+}
 
 // serveHeldStreams serves the streams that were held back, once the meta group exists and has the streams of
 // the former leader, if there was one.

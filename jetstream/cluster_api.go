@@ -259,7 +259,7 @@ func (acc *account) listEntry(s *stream.Stream) *api.StreamInfo {
 	}
 	s.DescribeSources(info)
 	info.Config, info.Domain = s.Config(), acc.engine.opts.Domain
-	if acc.engine.cluster.Load() != nil {
+	if acc.engine.clustered() {
 		info.Cluster = acc.clusterInfo(s)
 	}
 	return info
@@ -319,4 +319,12 @@ func (acc *account) usageElsewhere() (sums rpc.UsageByTier) {
 		return ce.rpc.RequestUsage(ce.node.State().Others(ce.engine.opts.ServerName), acc.name)
 	}
 	return sums
+}
+
+// storedElsewhere returns the account's bytes in a tier as the other servers last reported them.
+func (acc *account) storedElsewhere(tier int, kind api.Storage) int64 {
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		return ce.elsewhere.OfAccount(acc.name, tier).Of(kind)
+	}
+	return 0
 }

@@ -14,7 +14,7 @@ import (
 // stepDown handles the LEADER.STEPDOWN requests. A stream and its consumers always share a leader; for a
 // stream or consumer with one replica nothing happens, whatever the request says. [JC-40] [JC-42]
 func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
-	if r.engine.cluster.Load() == nil {
+	if !r.engine.clustered() {
 		return api.ErrClusterRequired
 	}
 	s, err := r.stream(3)
@@ -139,5 +139,12 @@ func (ce *clusterEngine) transferAll() {
 	}
 	if ce.node.State().Leads {
 		_ = ce.node.StepDown(new(api.StepDownRequest))
+	}
+}
+
+// transferStreams transfers the leadership of this server's replicated streams before it stops.
+func (e *Engine) transferStreams() {
+	if ce := e.cluster.Load(); ce != nil {
+		ce.replicas.TransferLeadership()
 	}
 }

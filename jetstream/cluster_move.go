@@ -176,7 +176,7 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 
 // cancelMove handles a request that returns a moving stream to where it was. [JC-39]
 func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
-	if r.engine.cluster.Load() == nil {
+	if !r.engine.clustered() {
 		return api.ErrClusterRequired
 	}
 	acc := r.account

@@ -83,8 +83,9 @@ func (h *heldReads) take(k readQueueKey, done int) []*stream.DirectGet {
 }
 
 // holdRead holds a get that its replica cannot serve yet, and reports whether it did. A get is held only once.
-func (ce *clusterEngine) holdRead(g *stream.DirectGet) bool {
-	if g.Held {
+func (e *Engine) holdRead(g *stream.DirectGet) bool {
+	ce := e.cluster.Load()
+	if ce == nil || g.Held {
 		return false
 	}
 	g.Held = true

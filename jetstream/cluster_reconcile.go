@@ -277,6 +277,13 @@ func (e *Engine) reconcileAccount(account string) {
 	})
 }
 
+// reconcileLater queues a stream for the reconciler. On a standalone server it does nothing.
+func (acc *account) reconcileLater(name string) {
+	if ce := acc.engine.cluster.Load(); ce != nil {
+		ce.reconciler.Add(meta.Key{Account: acc.name, Stream: name})
+	}
+}
+
 // retryPending reconciles all streams that do not agree now, rather than after their backoff.
 func (ce *clusterEngine) retryPending() {
 	for _, s := range ce.reconciler.Pending() {

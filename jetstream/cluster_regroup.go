@@ -18,13 +18,20 @@ func (ce *clusterEngine) newRegroup() *migrate.Regrouper {
 	e := ce.engine
 	return migrate.NewRegrouper(migrate.RegroupOptions{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
-		Begin: ce.beginMigrated, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.holdsStreams() },
+		Begin: ce.beginMigrated, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.held.Load() },
 		Attend: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
 		Has: func(k meta.Key, last uint64) bool {
 			acc := e.account(k.Account)
 			return acc != nil && acc.replica(acc.stream(k.Stream)).HasAll(last)
 		},
 	})
+}
+
+// holdMigrated holds back a migrated replica until the servers have chosen one to continue from, and
+// reports whether it did.
+func (acc *account) holdMigrated(dir string, m *layout.PlacedMeta) bool {
+	ce := acc.engine.cluster.Load()
+	return ce != nil && ce.regroup.HoldBack(acc.name, dir, m)
 }
 
 // beginMigrated starts a stream of a nats-server cluster from the chosen replica, to be replicated to other

@@ -139,3 +139,10 @@ func (acc *account) dropReplica(s *stream.Stream) error {
 	_ = acc.closeStream(s) // its files are removed anyway
 	return acc.discardStream(s)
 }
+
+// forgetGroup frees what the journal has of a deleted stream's group, which is not open.
+func (e *Engine) forgetGroup(group string) {
+	if ce := e.cluster.Load(); ce != nil && group != "" {
+		_ = ce.node.Call(func() { ce.node.Host().Forget(group) }) // fails only at a shutdown
+	}
+}

@@ -280,7 +280,7 @@ func (acc *account) assignment(name string) *meta.Assignment {
 // replicated. change is held.
 func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 	switch {
-	case acc.engine.cluster.Load() == nil:
+	case !acc.engine.clustered():
 		return errNotClustered
 	case a == nil || a.YieldsTo(s.Created):
 		return errNotAssigned

@@ -159,7 +159,7 @@ func (acc *account) replicas(rep *replica.Replica, all bool) []*api.Replica {
 // addClusterInfo adds the cluster information to a consumer's: it has its stream's leader, and shows as many
 // replicas as it asked for. [JC-50]
 func (acc *account) addClusterInfo(s *stream.Stream, i *api.ConsumerInfo) {
-	if acc.engine.cluster.Load() != nil && i != nil {
+	if acc.engine.clustered() && i != nil {
 		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, identity(s))
 	}
 }

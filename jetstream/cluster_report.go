@@ -36,6 +36,14 @@ func (e *Engine) metaGroup() *api.MetaGroup {
 	return g
 }
 
+// countGroups returns the number of Raft groups on this server, including the meta group.
+func (e *Engine) countGroups() int {
+	if ce := e.cluster.Load(); ce != nil {
+		return ce.replicas.Count() + 1
+	}
+	return 0
+}
+
 // metaProblems returns what is wrong with the meta group. After a start that includes streams which are not
 // open yet: they cannot report their own problems. [JC-96] [JC-102]
 func (e *Engine) metaProblems() []api.HealthProblem {

@@ -106,10 +106,7 @@ func (e *Engine) newStandby() *Standby {
 	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
 	if e.isClusterConfigured() {
 		opt.SharedBefore = cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster"))
-		opt.InUse = func() bool {
-			ce := e.cluster.Load()
-			return ce != nil && ce.node.State().Usable
-		}
+		opt.InUse = e.isMetaUsable
 	}
 	return newStandby(opt)
 }
@@ -179,13 +176,7 @@ func (e *Engine) Start() error {
 	for _, acc := range accounts {
 		acc.resumeSources()
 	}
-	if e.cluster.Load() != nil {
-		ce := e.cluster.Load()
-		ce.startMaintenance()
-		ce.replicas.Urgent = func() bool { return ce.node.State().HasFullDisk() }
-		e.broker.Go("jetstream replicas", func() { ce.replicas.SaveAll(ce.stop) })
-		e.broker.Go("jetstream regroup", func() { ce.regroup.Run(ce.stop) })
-	}
+	e.startClusterWork()
 	return nil
 }
 
@@ -204,9 +195,7 @@ func (e *Engine) Stop() {
 	if !e.isStarted() {
 		return
 	}
-	if ce := e.cluster.Load(); ce != nil {
-		ce.replicas.TransferLeadership() // requests are still served meanwhile
-	}
+	e.transferStreams() // requests are still served meanwhile
 	e.mu.Lock()
 	e.started = false
 	subs, accounts, unlock := e.subs, e.accountListLocked(), e.unlock
@@ -218,9 +207,7 @@ func (e *Engine) Stop() {
 	e.reads.Close() // nothing is pushed any more: started is false
 	e.requests.Close()
 	e.workers.Wait()
-	if e.cluster.Load() != nil {
-		e.cluster.Load().leaveCluster()
-	}
+	e.leaveCluster()
 	close(e.stop)
 	for _, acc := range accounts {
 		acc.stop()

@@ -7,7 +7,6 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
@@ -41,8 +40,8 @@ func (acc *account) takeOffline(name string, why error) {
 	if !known {
 		acc.engine.log.Errorf("JetStream stream '%s > %s' is offline: %v", acc.name, name, why)
 	}
-	if ce := acc.engine.cluster.Load(); ce != nil && !known && errors.Is(why, errTaken) {
-		ce.reconciler.Add(meta.Key{Account: acc.name, Stream: name}) // it may have a successor
+	if !known && errors.Is(why, errTaken) {
+		acc.reconcileLater(name) // it may have a successor
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 // its files when it reconciles the deletions. [JC-63]
 func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 	name, deleted := r.tokens[2], 0
-	if ce := r.engine.cluster.Load(); ce != nil {
-		deleted, err = ce.registrar.DeleteAll(name)
+	if r.engine.clustered() {
+		deleted, err = r.engine.unassignAll(name)
 	} else if n, failed := r.engine.purgeHere(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
 	} else if remains, failed := r.engine.purgeRemains(name); failed != nil {
@@ -83,11 +83,4 @@ func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err
 	}
 	_ = e.opts.FS.Remove(path.Dir(s.Dir)) // fails unless it is empty
 	return true, nil
-}
-
-// forgetGroup frees what the journal has of a deleted stream's group, which is not open.
-func (e *Engine) forgetGroup(group string) {
-	if ce := e.cluster.Load(); ce != nil && group != "" {
-		_ = ce.node.Call(func() { ce.node.Host().Forget(group) }) // fails only at a shutdown
-	}
 }

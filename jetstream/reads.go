@@ -14,7 +14,7 @@ import (
 // direct gets are then served from the origin. Only a server that has both can detect this, so on other
 // servers the mirror does not respond for its origin. [J-94]
 func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
-	clustered := acc.engine.cluster.Load() != nil
+	clustered := acc.engine.clustered()
 	if name != s.Name && clustered && acc.stream(name) == nil {
 		return []*core.Subscription{}, nil
 	}
@@ -79,7 +79,7 @@ func (e *Engine) serveRead(p *core.Publisher, g *stream.DirectGet) {
 	if g.Serve(p) {
 		return
 	}
-	if ce := e.cluster.Load(); ce == nil || !ce.holdRead(g) {
+	if !e.holdRead(g) {
 		g.Refuse(p)
 	}
 }
@@ -89,7 +89,7 @@ func (r *request) noteWritten(s *stream.Stream) { r.written = r.engine.positionO
 
 // noteDeleted makes the response carry a position that only a later stream of that name reaches.
 func (r *request) noteDeleted(name string, created time.Time) {
-	if r.engine.cluster.Load() != nil {
+	if r.engine.clustered() {
 		r.written = core.Position{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
 	}
 }
@@ -97,7 +97,7 @@ func (r *request) noteDeleted(name string, created time.Time) {
 // positionOf returns the position that acknowledges the changes of a stream so far. A standalone server needs
 // none.
 func (e *Engine) positionOf(s *stream.Stream) core.Position {
-	if e.cluster.Load() == nil {
+	if !e.clustered() {
 		return core.Position{}
 	}
 	return s.Position()

@@ -18,7 +18,7 @@ func (acc *account) recover() {
 	if err := acc.serve(); err != nil {
 		acc.engine.log.Errorf("JetStream account %q: %v", acc.name, err)
 	}
-	if ce := acc.engine.cluster.Load(); ce == nil || !ce.holdsStreams() {
+	if !acc.engine.holdsStreams() {
 		acc.recoverStreams()
 	}
 }
@@ -108,14 +108,14 @@ func (acc *account) recoverStream(dir string) error {
 	if damaged {
 		e.log.Warnf("JetStream stream '%s > %s': one of two copies of the configuration is damaged", acc.name, name)
 	}
-	if ce := e.cluster.Load(); ce != nil && meta != nil && ce.regroup.HoldBack(acc.name, dir, meta) {
+	if meta != nil && acc.holdMigrated(dir, meta) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	s := stream.New(acc.streamEnv, meta.Config, meta.Created, dir)
-	if s.Group = meta.Group; meta.Migrated != nil && e.cluster.Load() == nil {
+	if s.Group = meta.Group; meta.Migrated != nil && !e.clustered() {
 		if err := s.Save(meta.Config); err != nil { // there are no others to wait for
 			return err
 		}

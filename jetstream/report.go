@@ -15,9 +15,7 @@ func (e *Engine) stats() api.ServerStats {
 		Memory: uint64(max(e.memory.Load(), 0)), Storage: uint64(max(e.disk.Load(), 0)),
 		API: api.Stats{Level: api.Level, Total: e.apiTotal.Load(), Errors: e.apiErrors.Load()},
 	}
-	if ce := e.cluster.Load(); ce != nil {
-		st.HAAssets = ce.replicas.Count() + 1 // plus the meta group
-	}
+	st.HAAssets = e.countGroups()
 	for _, acc := range e.accountList() {
 		st.Accounts++
 		st.ReservedMemory += uint64(acc.reservedHere(api.MemoryStorage))
@@ -140,7 +138,7 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 		consumers = s.DescribeFollowing()
 	}
 	for _, i := range consumers {
-		if acc.engine.cluster.Load() != nil {
+		if acc.engine.clustered() {
 			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, identity(s))
 		}
 		if d.Group != "" && i.Cluster.Group != "" {

@@ -209,7 +209,7 @@ func (r *request) serve() {
 		return
 	}
 	r.endpoint = c
-	if c.system && (r.core != r.engine.system || r.engine.cluster.Load() == nil && c.typ != "account_purge") {
+	if c.system && (r.core != r.engine.system || !r.engine.clustered() && c.typ != "account_purge") {
 		return
 	}
 	resp := c.make()

@@ -41,7 +41,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	if err == nil {
 		return nil
 	}
-	if acc.engine.cluster.Load() == nil && acc.uploads.Load() == 1 {
+	if !acc.engine.clustered() && acc.uploads.Load() == 1 {
 		return err
 	}
 	for deadline := time.Now().Add(spaceTimeout + rand.N(2*spaceTimeout)); time.Now().Before(deadline) && acc.pause(restorePoll); {

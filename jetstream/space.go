@@ -2,14 +2,11 @@ package jetstream
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/raft"
-	"github.com/midge-nats/midge/jetstream/internal/replica"
 )
 
-// This file handles full disks, the server's own and those of others. [J-70]
+// This file handles a full disk on this server; cluster_space.go has those of others. [J-70]
 
 // Estimates of the disk space that a new replica and a new consumer take, in bytes.
 const (
@@ -22,14 +19,9 @@ var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 // newReserve returns the reserve of the store directory.
 func (e *Engine) newReserve() *reserve {
 	o := &e.opts
-	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes}
+	opt := reserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, Changed: e.announce}
 	if e.isClusterConfigured() && o.Free != nil {
 		opt.Free, opt.Used = func() int64 { return o.Free(o.Dir) }, e.disk.Load
-	}
-	opt.Changed = func() {
-		if ce := e.cluster.Load(); ce != nil {
-			ce.node.Announce()
-		}
 	}
 	return newReserve(opt)
 }
@@ -42,40 +34,16 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if !isOnDisk(c) {
 		return false
 	}
-	if !acc.engine.reserve.admits(size) {
-		return true
-	}
-	ce := acc.engine.cluster.Load()
-	if ce == nil || c.Replicas <= 1 || !ce.node.State().HasFullDisk() {
-		return false
-	}
-	a := ce.assignments.Live(acc.name, c.Name)
-	return a != nil && ce.node.State().LacksSpace(a.Members)
+	return !acc.engine.reserve.admits(size) || acc.replicasLackSpace(c)
 }
 
 // IsDiskFull implements stream.Space.
 func (acc *account) IsDiskFull() bool { return acc.engine.reserve.isFull() }
 
-// avoidFullDisks keeps a replicated stream working while disks are full: a server with space leads it if
-// that helps, and otherwise it can at least be purged.
-func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
-	st := ce.node.State()
-	switch {
-	case !st.HasFullDisk():
-	case st.LacksSpace(rep.Wanted()):
-		rep.YieldIfStalled()
-	case rep.Leadership().Leads && ce.engine.reserve.isFull():
-		able := slices.DeleteFunc(rep.Progress(), func(c raft.Progress) bool { return st.IsDiskFull(c.Server) })
-		if server := st.Successor(able, new(api.StepDownRequest)); server != "" {
-			rep.PrepareTransferTo(server)
-		}
-	}
-}
-
 // spaceProblems returns what /healthz says of a full disk. It is no error while the server can purge and
 // delete: a readiness probe would cut off the clients that can free space.
 func (e *Engine) spaceProblems() []api.HealthProblem {
-	if ce := e.cluster.Load(); ce != nil && ce.node.Stalled() > stalledTimeout {
+	if e.isJournalStalled() {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream cannot write its journal: free space on the disk"}}
 	}
 	if e.reserve.isFull() {
@@ -83,7 +51,3 @@ func (e *Engine) spaceProblems() []api.HealthProblem {
 	}
 	return nil
 }
-
-// stalledTimeout is how long the journal may wait for space before the server is unhealthy. It is less
-// than clients wait for a response.
-const stalledTimeout = leaderTimeout / 2

@@ -1,0 +1,54 @@
+package jetstream
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+)
+
+// This file handles full disks in a cluster. [J-70]
+
+// stalledTimeout is how long the journal may wait for space before the server is unhealthy. It is less
+// than clients wait for a response.
+const stalledTimeout = leaderTimeout / 2
+
+// isJournalStalled reports whether the journal has waited for space for longer than stalledTimeout.
+func (e *Engine) isJournalStalled() bool {
+	ce := e.cluster.Load()
+	return ce != nil && ce.node.Stalled() > stalledTimeout
+}
+
+// announce sends this server's state to the others without waiting for the next periodic announcement.
+func (e *Engine) announce() {
+	if ce := e.cluster.Load(); ce != nil {
+		ce.node.Announce()
+	}
+}
+
+// replicasLackSpace reports whether too many servers of a replicated stream have a full disk.
+func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
+	ce := acc.engine.cluster.Load()
+	if ce == nil || c.Replicas <= 1 || !ce.node.State().HasFullDisk() {
+		return false
+	}
+	a := ce.assignments.Live(acc.name, c.Name)
+	return a != nil && ce.node.State().LacksSpace(a.Members)
+}
+
+// avoidFullDisks keeps a replicated stream working while disks are full: a server with space leads it if
+// that helps, and otherwise it can at least be purged.
+func (ce *clusterEngine) avoidFullDisks(rep *replica.Replica) {
+	st := ce.node.State()
+	switch {
+	case !st.HasFullDisk():
+	case st.LacksSpace(rep.Wanted()):
+		rep.YieldIfStalled()
+	case rep.Leadership().Leads && ce.engine.reserve.isFull():
+		able := slices.DeleteFunc(rep.Progress(), func(c raft.Progress) bool { return st.IsDiskFull(c.Server) })
+		if server := st.Successor(able, new(api.StepDownRequest)); server != "" {
+			rep.PrepareTransferTo(server)
+		}
+	}
+}
