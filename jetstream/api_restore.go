@@ -201,7 +201,7 @@ func (rs *restore) awaitReplicas() {
 		return
 	}
 	for deadline := time.Now().Add(rpc.Timeout); time.Now().Before(deadline) && acc.pause(restorePoll); {
-		if s, a := acc.stream(rs.config.Name), acc.assignment(rs.config.Name); s != nil && a != nil && a.StreamConfig != nil && a.Group != "" && !acc.isMoving(s, a) {
+		if s, a := acc.stream(rs.config.Name), acc.assignment(rs.config.Name); s != nil && a.IsReplicated() && !acc.isMoving(s, a) {
 			return
 		}
 	}

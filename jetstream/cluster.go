@@ -313,8 +313,8 @@ func (ce *clusterEngine) offerStreams() {
 func (ce *clusterEngine) offerStream(s *stream.Stream) {
 	account := s.Env.Account.Name()
 	acc := ce.engine.account(account)
-	if a := ce.assignments.Get(account, s.Name); acc == nil || a != nil && a.ID == identity(s) && (a.StreamConfig == nil || a.Group != "" || slices.Contains(a.Members, ce.engine.opts.ServerName)) {
-		if acc != nil && a.StreamConfig == nil {
+	if a := ce.assignments.Get(account, s.Name); acc == nil || a != nil && a.ID == identity(s) && (a.IsDeleted() || a.Group != "" || slices.Contains(a.Members, ce.engine.opts.ServerName)) {
+		if acc != nil && a.IsDeleted() {
 			ce.allAssigned.Store(false)
 			ce.reconciler.Retry(meta.Key{Account: account, Stream: s.Name}) // the account was not in use before
 		}

@@ -16,9 +16,6 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Every JetStream server receives every API request, and exactly one responds: the stream's server or leader
-// for a request about a stream, and the meta leader for all others. [JC-20] [JC-21]
-
 // streamToken returns the name of the stream that a request is about, "" for one about the account.
 func (r *request) streamToken() string {
 	switch {
@@ -54,50 +51,6 @@ func (r *request) claim() (bool, *api.Error) {
 	}
 	ours, err := r.isOurs(ce)
 	return ours && ce.dedupe.Admit(r.reply, scope, r.Again), err
-}
-
-// isOurs is claim by this server's view of the leaders alone.
-func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
-	if r.Chosen {
-		return true, nil
-	}
-	st := ce.node.State()
-	if name := r.streamToken(); name != "" && r.account != nil {
-		a, own := ce.assignments.Get(r.account.name, name), r.engine.opts.ServerName
-		if a != nil && a.StreamConfig != nil && a.Group != "" {
-			return r.isOursAsReplica(a)
-		}
-		if a != nil && a.StreamConfig != nil && a.Members[0] != own {
-			return r.isOursInstead(st, a.Members[0])
-		}
-		s := r.account.stream(name)
-		if s == nil && a != nil && a.StreamConfig != nil { // it may be closed for a moment, as when it ends its group
-			r.account.change.Lock()
-			s = r.account.stream(name)
-			r.account.change.Unlock()
-		}
-		if rep := ce.replicas.OfStream(s); a == nil && rep != nil && !rep.Leadership().Leads { // this server lacks the meta group for a moment
-			if s = nil; rep.Leadership().Leader != "" {
-				return false, nil
-			}
-		}
-		if s != nil && (a == nil || a.StreamConfig != nil || a.ID != identity(s)) || r.account.offlineReason(name) != "" {
-			return true, nil
-		}
-		if a != nil && a.StreamConfig != nil && r.endpoint.typ == "stream_delete" {
-			return true, nil // so its name is free again
-		}
-		if a != nil && a.StreamConfig != nil {
-			return true, api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
-		}
-		if why := ce.regroup.WaitReason(meta.Key{Account: r.account.name, Stream: name}); why != "" {
-			return st.Leads, api.ErrStreamOfflineReason.With(why)
-		}
-	}
-	if st.Leader == "" || !st.Usable {
-		return r.direct && !ce.holdRequest(r, time.Unix(0, ce.leaderSeen.Load()), ce.registrar.Leader), api.ErrClusterNotAvail // [JC-47]
-	}
-	return st.Leads, nil
 }
 
 // maxHeldRequests bounds the requests that wait for a leader.
@@ -150,20 +103,6 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 	return s != nil && identity(s) != r.HeldFor || a != nil && a.ID != r.HeldFor
 }
 
-// isOursInstead reports whether this server answers in place of the server that has the stream. The meta
-// leader does so while that server is away. [JC-49]
-func (r *request) isOursInstead(st *cluster.State, server string) (bool, *api.Error) {
-	switch {
-	case !st.Leads || st.IsPresent(server):
-		return false, nil
-	case r.endpoint.typ == "stream_delete":
-		return true, nil
-	case r.endpoint.typ == "consumer_info":
-		return true, api.ErrConsumerOffline
-	}
-	return true, api.ErrStreamOffline
-}
-
 // placeStream chooses the server for a new stream and forwards the request to it. It returns false if this
 // server is to create the stream. [JC-30]
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
@@ -173,7 +112,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 		return false, nil // or the configuration is invalid, and is refused here
 	}
 	a, own := ce.assignments.Live(r.account.name, c.Name), r.engine.opts.ServerName
-	if a != nil && a.Group != "" {
+	if a.IsReplicated() {
 		return r.forwardToReplicas(a)
 	}
 	if a != nil {
@@ -188,7 +127,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 			return true, err
 		}
 	}
-	if old := ce.assignments.Get(r.account.name, c.Name); old != nil && old.StreamConfig == nil {
+	if old := ce.assignments.Get(r.account.name, c.Name); old.IsDeleted() {
 		r.Replaces = old.ID
 	}
 	if r.Servers[0] == own {
@@ -203,7 +142,7 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 func (acc *account) awaitDeleted(name, id string) {
 	for deadline := time.Now().Add(rpc.Timeout); id != "" && time.Now().Before(deadline); {
 		s, a := acc.stream(name), acc.assignment(name)
-		if (s == nil || identity(s) != id) && (a == nil || a.ID != id || a.StreamConfig == nil) || !acc.pause(time.Millisecond) {
+		if (s == nil || identity(s) != id) && (a == nil || a.ID != id || a.IsDeleted()) || !acc.pause(time.Millisecond) {
 			return
 		}
 	}

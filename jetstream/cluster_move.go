@@ -22,7 +22,7 @@ import (
 // have it.
 func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	a := acc.assignment(s.Name)
-	if a == nil || a.StreamConfig == nil {
+	if !a.IsLive() {
 		return acc.assign(s, next)
 	}
 	servers, err := acc.relocate(s, a, next)

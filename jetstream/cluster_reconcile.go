@@ -137,7 +137,7 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
-	if have.Replica.Leads && want != nil && want.StreamConfig != nil {
+	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
 		have.Replica.Alone, have.Replica.Difference = rep.AloneFor(others), p.describeDifference(k, want, others)
 	}
@@ -146,7 +146,7 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 
 // findDeleted returns the directory of a stream that was deleted, nil if the account has none.
 func (p *pass) findDeleted(k meta.Key, want *meta.Assignment) *layout.Stored {
-	if want == nil || want.StreamConfig != nil && want.Replaces == "" && len(want.Deletions) == 0 {
+	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
 		return nil
 	}
 	if p.stored == nil {

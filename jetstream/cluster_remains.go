@@ -16,7 +16,7 @@ import (
 
 // findRemains returns the directories that an assignment proves to be deleted.
 func (p *pass) findRemains(k meta.Key, want *meta.Assignment) (list []layout.Stored) {
-	if want == nil || want.StreamConfig != nil && want.Replaces == "" && len(want.Deletions) == 0 {
+	if want == nil || want.IsLive() && want.Replaces == "" && len(want.Deletions) == 0 {
 		return nil
 	}
 	fs := p.engine.opts.FS

@@ -2,63 +2,12 @@ package jetstream
 
 import (
 	"slices"
-	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
-
-// Calls about a replicated stream are answered by its leader. While there is none, the first server with a
-// replica answers for the stream: it holds the request for a moment, and then reports that the stream is not
-// available. [JC-21] [JC-23]
-
-// isOursAsReplica is isOurs for such a stream.
-func (r *request) isOursAsReplica(a *meta.Assignment) (bool, *api.Error) {
-	ce := r.engine.cluster.Load()
-	rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name))
-	if rep != nil && rep.Leadership().Leads {
-		return true, nil
-	}
-	if rep != nil && rep.Leadership().Leader != "" || !ce.node.State().RespondsFor(ce.engine.opts.ServerName, a.Members) {
-		return false, nil
-	}
-	r.About, r.HeldFor = a.StreamConfig.Name, a.ID
-	since := time.Now()
-	if rep != nil {
-		since = rep.Leadership().Since
-	}
-	find := func() (string, bool) {
-		if rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name)); rep != nil {
-			return rep.Leadership().Leader, rep.Leadership().Leader != ""
-		}
-		return "", false // it is about to get its replicas
-	}
-	if r.reply == "" || slices.Contains(a.Members, r.engine.opts.ServerName) && ce.holdRequest(r, since, find) {
-		return false, nil
-	}
-	switch {
-	case rep != nil && r.endpoint.typ == "stream_info":
-		return true, nil // as this replica has it
-	case rep != nil && r.endpoint.typ == "stream_update" && r.shrinksToSurvivor(rep, a):
-		return true, nil
-	case r.endpoint.typ == "stream_delete" && ce.lacksMetaLeader():
-		return true, api.ErrClusterNotAvail // at once: the caller would time out while this server waits for one
-	case r.endpoint.typ == "stream_delete":
-		return true, nil // that takes only the meta group
-	case rep == nil:
-		return true, api.ErrStreamOffline
-	}
-	return true, api.ErrClusterNotAvail
-}
-
-// lacksMetaLeader reports whether the meta group has had no leader for longer than an election takes.
-func (ce *clusterEngine) lacksMetaLeader() bool {
-	_, known := ce.registrar.Leader()
-	return !known && time.Since(time.Unix(0, ce.leaderSeen.Load())) > cluster.ElectionTimeout
-}
 
 // respondsFor reports whether this server responds to requests about a stream that is open here.
 func (ce *clusterEngine) respondsFor(acc *account, s *stream.Stream) bool {
@@ -110,7 +59,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	c := &api.ClusterInfo{Name: e.opts.ClusterName, Leader: e.opts.ServerName}
 	rep, a := ce.replicas.OfStream(s), ce.assignments.Live(acc.name, s.Name)
 	if rep == nil {
-		if a != nil && a.Group != "" {
+		if a.IsReplicated() {
 			c.Desired = ce.placer.Desired(ce.node.State(), a, "meta", "expanding assignment with desired peers")
 		}
 		return c

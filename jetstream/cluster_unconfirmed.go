@@ -64,7 +64,7 @@ func (acc *account) settleUnconfirmed(k meta.Key, want *meta.Assignment) error {
 	ce, s := acc.engine.cluster.Load(), acc.unconfirmed(k.Stream)
 	if want == nil || want.ID != identity(s) {
 		refused := api.ErrStreamNameExist
-		if s.Config().Replicas <= 1 && (want == nil || want.StreamConfig == nil && want.Deleted.Before(s.Created)) {
+		if s.Config().Replicas <= 1 && (want == nil || want.IsDeleted() && want.Deleted.Before(s.Created)) {
 			refused = acc.assign(s, s.Config())
 		}
 		switch {
@@ -101,7 +101,7 @@ func (acc *account) noteAbandoned(s *stream.Stream, why *api.Error) {
 // isAbandonedCreate reports whether an assignment is that of a stream which this server has given up.
 func (ce *clusterEngine) isAbandonedCreate(k meta.Key, want *meta.Assignment) bool {
 	id, ok := ce.interrupted.abandoned.Load(k)
-	return ok && want != nil && want.StreamConfig != nil && want.ID == id
+	return ok && want.IsLive() && want.ID == id
 }
 
 // withdrawAbandoned deletes the assignment of a stream that was never served.

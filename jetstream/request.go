@@ -342,7 +342,7 @@ func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 	if why := r.account.offlineReason(name); why != "" {
 		return nil, api.ErrStreamOfflineReason.With(why)
 	}
-	if a := r.account.assignment(name); a != nil && a.StreamConfig != nil { // it is briefly closed while its group is bootstrapped or dissolved
+	if a := r.account.assignment(name); a.IsLive() { // it is briefly closed while its group is bootstrapped or dissolved
 		return nil, api.ErrClusterNotAvail
 	}
 	return nil, api.ErrStreamNotFound

@@ -1,0 +1,222 @@
+package jetstream
+
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+)
+
+// Every JetStream server receives every API request, and exactly one responds. [JC-20] [JC-21] [JC-23]
+//
+//	The request is about      Who responds
+//	a replicated stream       its leader; without one, the first online server with a replica
+//	an unreplicated stream    its server; while that is offline, the meta leader
+//	anything else             the meta leader; without one, the server that the client is connected to
+
+// requestView is what a server knows when it decides whether to respond to a request.
+type requestView struct {
+	server   string // the name of this server
+	endpoint string // endpoint.typ
+	direct   bool   // the client is connected to this server
+	hasReply bool
+
+	hasMetaLeader bool // and the meta group is usable
+	isMetaLeader  bool
+
+	// The fields below are zero for a request that names no stream.
+	assignment *meta.Assignment
+	replica    *replica.Leadership // as this server's replica sees it; nil without a replica
+
+	// Of a replicated stream without a leader.
+	standsIn          bool // this server responds in place of the leader; see cluster.State.RespondsFor
+	shrinksToSurvivor bool // see request.shrinksToSurvivor
+	metaLeaderLost    bool // see clusterEngine.lacksMetaLeader
+
+	// Of any other stream.
+	ownerOnline bool   // the server that it is assigned to is online
+	openID      string // the ID of the stream that is open here, "" for none
+	offline     bool   // it is on this server's disk and could not be opened
+	migrating   string // why its migration from a nats-server cluster waits, "" if it does not
+}
+
+// responderAction is what a server does with a request.
+type responderAction uint8
+
+const (
+	actionIgnore        responderAction = iota // another server responds
+	actionRespond                              // with the error, or else by running the handler
+	actionHoldForMeta                          // until there is a meta leader; respond if it cannot be held
+	actionHoldForLeader                        // until the stream has a leader; likewise
+)
+
+// chooseAction returns what a server does with a request, and the error of its response, if any.
+func chooseAction(v *requestView) (responderAction, *api.Error) {
+	switch a := v.assignment; {
+	case a.IsReplicated():
+		return chooseForReplicated(v)
+	case a.IsLive() && a.Members[0] != v.server:
+		return chooseForRemote(v)
+	case a.IsLive():
+		return chooseForLocal(v)
+	}
+	return chooseForUnassigned(v)
+}
+
+// chooseForReplicated is chooseAction for a stream with a Raft group.
+func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
+	switch {
+	case v.replica != nil && v.replica.Leads:
+		return actionRespond, nil
+	case v.replica != nil && v.replica.Leader != "", !v.standsIn, !v.hasReply:
+		return actionIgnore, nil
+	case slices.Contains(v.assignment.Members, v.server):
+		return actionHoldForLeader, leaderlessError(v)
+	}
+	return actionRespond, leaderlessError(v)
+}
+
+// leaderlessError returns the error for a request about a stream without a leader, or nil if it needs none.
+func leaderlessError(v *requestView) *api.Error {
+	switch {
+	case v.endpoint == "stream_delete" && v.metaLeaderLost:
+		return api.ErrClusterNotAvail // at once: the client would time out while this server waits for one
+	case v.endpoint == "stream_delete":
+		return nil // it needs only the meta group
+	case v.replica == nil:
+		return api.ErrStreamOffline
+	case v.endpoint == "stream_info", v.shrinksToSurvivor:
+		return nil // served by this replica
+	}
+	return api.ErrClusterNotAvail
+}
+
+// chooseForRemote is chooseAction for an unreplicated stream that is assigned to another server. [JC-49]
+func chooseForRemote(v *requestView) (responderAction, *api.Error) {
+	switch {
+	case !v.isMetaLeader || v.ownerOnline:
+		return actionIgnore, nil
+	case v.endpoint == "stream_delete":
+		return actionRespond, nil
+	case v.endpoint == "consumer_info":
+		return actionRespond, api.ErrConsumerOffline
+	}
+	return actionRespond, api.ErrStreamOffline
+}
+
+// chooseForLocal is chooseAction for an unreplicated stream that is assigned to this server.
+func chooseForLocal(v *requestView) (responderAction, *api.Error) {
+	if v.openID != "" || v.offline || v.endpoint == "stream_delete" { // deleting a lost stream frees its name
+		return actionRespond, nil
+	}
+	return actionRespond, api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
+}
+
+// chooseForUnassigned is chooseAction for an unknown or deleted stream, and for a request that names none.
+func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {
+	a := v.assignment
+	follows := a == nil && v.replica != nil && !v.replica.Leads // the assignment has not arrived here yet
+	deleted := a.IsDeleted() && a.ID == v.openID                // and not reconciled yet
+	switch {
+	case follows && v.replica.Leader != "":
+		return actionIgnore, nil
+	case v.openID != "" && !follows && !deleted, v.offline:
+		return actionRespond, nil
+	case v.migrating != "" && v.isMetaLeader:
+		return actionRespond, api.ErrStreamOfflineReason.With(v.migrating)
+	case v.migrating != "":
+		return actionIgnore, nil
+	case !v.hasMetaLeader && v.direct:
+		return actionHoldForMeta, api.ErrClusterNotAvail // [JC-47]
+	case v.hasMetaLeader && v.isMetaLeader:
+		return actionRespond, nil
+	}
+	return actionIgnore, nil
+}
+
+// isOurs is claim without the check for duplicates. It holds the request if chooseAction says so; the
+// caller must not touch it after a result of false.
+func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
+	if r.Chosen {
+		return true, nil
+	}
+	v := r.observe(ce)
+	action, err := chooseAction(&v)
+	switch action {
+	case actionHoldForMeta:
+		return !ce.holdRequest(r, time.Unix(0, ce.leaderSeen.Load()), ce.registrar.Leader), err
+	case actionHoldForLeader:
+		return !r.holdForLeader(ce, v.assignment, v.replica), err
+	default:
+		return action == actionRespond, err
+	}
+}
+
+// observe returns this server's view of a request.
+func (r *request) observe(ce *clusterEngine) requestView {
+	st, acc, name := ce.node.State(), r.account, r.streamToken()
+	v := requestView{
+		server: r.engine.opts.ServerName, endpoint: r.endpoint.typ, direct: r.direct, hasReply: r.reply != "",
+		hasMetaLeader: st.Leader != "" && st.Usable, isMetaLeader: st.Leads,
+	}
+	if name == "" || acc == nil {
+		return v
+	}
+	a := ce.assignments.Get(acc.name, name)
+	v.assignment = a
+	if a.IsLive() && !a.IsReplicated() && a.Members[0] != v.server {
+		v.ownerOnline = st.IsPresent(a.Members[0])
+		return v
+	}
+	s := acc.stream(name)
+	if s == nil && a.IsLive() && !a.IsReplicated() { // it is briefly closed while its group is dissolved
+		acc.change.Lock()
+		s = acc.stream(name)
+		acc.change.Unlock()
+	}
+	rep := ce.replicas.OfStream(s)
+	if rep != nil {
+		v.replica = rep.Leadership()
+	}
+	switch {
+	case !a.IsReplicated():
+		if s != nil {
+			v.openID = identity(s)
+		}
+		v.offline = acc.offlineReason(name) != ""
+		if !a.IsLive() {
+			v.migrating = ce.regroup.WaitReason(meta.Key{Account: acc.name, Stream: name})
+		}
+	case rep == nil || !v.replica.Leads && v.replica.Leader == "":
+		v.standsIn, v.metaLeaderLost = st.RespondsFor(v.server, a.Members), ce.lacksMetaLeader()
+		v.shrinksToSurvivor = v.standsIn && rep != nil && v.endpoint == "stream_update" && r.shrinksToSurvivor(rep, a)
+	}
+	return v
+}
+
+// holdForLeader holds a request until its stream has a leader, and reports whether it did. leadership is
+// nil if this server has no replica yet.
+func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadership *replica.Leadership) bool {
+	r.About, r.HeldFor = a.StreamConfig.Name, a.ID
+	since := time.Now()
+	if leadership != nil {
+		since = leadership.Since
+	}
+	return ce.holdRequest(r, since, func() (string, bool) {
+		rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name))
+		if rep == nil {
+			return "", false // the replica is about to be created
+		}
+		leader := rep.Leadership().Leader
+		return leader, leader != ""
+	})
+}
+
+// lacksMetaLeader reports whether the meta group has had no leader for longer than an election takes.
+func (ce *clusterEngine) lacksMetaLeader() bool {
+	_, known := ce.registrar.Leader()
+	return !known && time.Since(time.Unix(0, ce.leaderSeen.Load())) > cluster.ElectionTimeout
+}

@@ -1,0 +1,90 @@
+package jetstream
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+)
+
+// Each row is the view that server A has of a request. [JC-20] [JC-21] [JC-23] [JC-47] [JC-49]
+func TestChooseAction(t *testing.T) {
+	assigned := func(group string, members ...string) *meta.Assignment {
+		return &meta.Assignment{Record: &meta.Record{ID: "1", Group: group, Members: members}, StreamConfig: new(api.StreamConfig)}
+	}
+	var (
+		local, remote    = assigned("", "A"), assigned("", "B")
+		member, outsider = assigned("G", "A", "B"), assigned("G", "B", "C")
+		deleted          = &meta.Assignment{Record: &meta.Record{ID: "1", Group: "G"}}
+
+		leader     = &replica.Leadership{Leader: "A", Leads: true}
+		follower   = &replica.Leadership{Leader: "B"}
+		leaderless = new(replica.Leadership)
+
+		unavailable = api.ErrClusterNotAvail
+		lost        = api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
+	)
+	type view = requestView
+	standIn := func(v view) view {
+		v.standsIn, v.hasReply = true, true
+		return v
+	}
+	metaLeader := func(v view) view {
+		v.hasMetaLeader, v.isMetaLeader = true, true
+		return v
+	}
+	for _, tt := range []struct {
+		name   string
+		view   view
+		action responderAction
+		err    *api.Error
+	}{
+		{"no stream, meta leader", metaLeader(view{}), actionRespond, nil},
+		{"no stream, meta follower", view{hasMetaLeader: true, direct: true}, actionIgnore, nil},
+		{"no meta leader, own client", view{direct: true}, actionHoldForMeta, unavailable},
+		{"no meta leader, other client", view{}, actionIgnore, nil},
+		{"meta group not usable", view{isMetaLeader: true}, actionIgnore, nil},
+
+		{"unassigned, open", view{openID: "1"}, actionRespond, nil},
+		{"unassigned, offline", view{offline: true}, actionRespond, nil},
+		{"unassigned, leader", view{openID: "1", replica: leader}, actionRespond, nil},
+		{"unassigned, follower", metaLeader(view{openID: "1", replica: follower}), actionIgnore, nil},
+		{"unassigned, leaderless", view{openID: "1", replica: leaderless}, actionIgnore, nil},
+		{"unassigned, leaderless, meta leader", metaLeader(view{openID: "1", replica: leaderless}), actionRespond, nil},
+		{"migrating, meta leader", metaLeader(view{migrating: "why"}), actionRespond, api.ErrStreamOfflineReason.With("why")},
+		{"migrating, no meta leader", view{migrating: "why", direct: true}, actionIgnore, nil},
+		{"deleted, still open", view{assignment: deleted, openID: "1"}, actionIgnore, nil},
+		{"deleted, successor open", view{assignment: deleted, openID: "2"}, actionRespond, nil},
+		{"deleted, meta leader", metaLeader(view{assignment: deleted}), actionRespond, nil},
+
+		{"local, open", view{assignment: local, openID: "1"}, actionRespond, nil},
+		{"local, offline", view{assignment: local, offline: true}, actionRespond, nil},
+		{"local, lost", view{assignment: local}, actionRespond, lost},
+		{"local, lost, delete", view{assignment: local, endpoint: "stream_delete"}, actionRespond, nil},
+
+		{"remote, online", metaLeader(view{assignment: remote, ownerOnline: true}), actionIgnore, nil},
+		{"remote, offline, meta follower", view{assignment: remote, hasMetaLeader: true}, actionIgnore, nil},
+		{"remote, offline", metaLeader(view{assignment: remote}), actionRespond, api.ErrStreamOffline},
+		{"remote, offline, consumer", metaLeader(view{assignment: remote, endpoint: "consumer_info"}), actionRespond, api.ErrConsumerOffline},
+		{"remote, offline, delete", metaLeader(view{assignment: remote, endpoint: "stream_delete"}), actionRespond, nil},
+
+		{"leader", view{assignment: member, replica: leader}, actionRespond, nil},
+		{"follower", standIn(view{assignment: member, replica: follower}), actionIgnore, nil},
+		{"leaderless, another stands in", view{assignment: member, replica: leaderless, hasReply: true}, actionIgnore, nil},
+		{"leaderless, no reply subject", view{assignment: member, replica: leaderless, standsIn: true}, actionIgnore, nil},
+		{"leaderless", standIn(view{assignment: member, replica: leaderless}), actionHoldForLeader, unavailable},
+		{"leaderless, info", standIn(view{assignment: member, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
+		{"leaderless, scale down", standIn(view{assignment: member, replica: leaderless, shrinksToSurvivor: true}), actionHoldForLeader, nil},
+		{"replica not open yet", standIn(view{assignment: member, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
+		{"all replicas offline", standIn(view{assignment: outsider}), actionRespond, api.ErrStreamOffline},
+		{"all replicas offline, delete", standIn(view{assignment: outsider, endpoint: "stream_delete"}), actionRespond, nil},
+		{"delete without a meta leader", standIn(view{assignment: member, endpoint: "stream_delete", metaLeaderLost: true}), actionHoldForLeader, unavailable},
+	} {
+		tt.view.server = "A"
+		if action, err := chooseAction(&tt.view); action != tt.action || !reflect.DeepEqual(err, tt.err) {
+			t.Errorf("%s: got action %d and error %v, want %d and %v", tt.name, action, err, tt.action, tt.err)
+		}
+	}
+}

@@ -1,0 +1,14 @@
+package meta
+
+// A stream name is in one of four states: unknown (a nil *Assignment), deleted, live and unreplicated, or
+// live and replicated. The methods below may be called on nil.
+
+// IsLive reports whether the stream is assigned and has not been deleted.
+func (a *Assignment) IsLive() bool { return a != nil && a.StreamConfig != nil }
+
+// IsDeleted reports whether the meta group has recorded the stream's deletion.
+func (a *Assignment) IsDeleted() bool { return a != nil && a.StreamConfig == nil }
+
+// IsReplicated reports whether the stream is live and has a Raft group. A stream that is configured with
+// one replica has one too while it is being moved or scaled down.
+func (a *Assignment) IsReplicated() bool { return a.IsLive() && a.Group != "" }
