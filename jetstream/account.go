@@ -80,7 +80,7 @@ func (acc *account) registerStream(s *stream.Stream) {
 	acc.mu.Lock()
 	acc.streams[s.Name] = s
 	acc.mu.Unlock()
-	acc.engine.standby.noteStreams()
+	acc.engine.standby.policy.noteStreams()
 	acc.engine.recheckAssigned()
 }
 

@@ -105,10 +105,9 @@ func (e *Engine) newStandby() *Standby {
 	o := &e.opts
 	opt := standbyOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, Claimed: o.Claimed}
 	if e.isClusterConfigured() {
-		opt.SharedBefore = cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster"))
-		opt.InUse = e.isMetaUsable
+		return newClusteredStandby(opt, cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster")), e.isMetaUsable)
 	}
-	return newStandby(opt)
+	return newSingleStandby(opt)
 }
 
 // Standby returns the component that decides whether this server serves streams.

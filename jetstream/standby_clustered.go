@@ -1,0 +1,58 @@
+package jetstream
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// clusteredPolicy is the standbyPolicy of a clustered server. It stands by only for a nats-server, and only
+// until its meta group is usable.
+type clusteredPolicy struct {
+	*standbyState
+	isMetaUsable func() bool
+	hadMeta      bool // the meta group was usable before this start
+}
+
+// clusteredSince is earlier than any other claim, so that servers which expect a single leader stand by
+// for clustered ones.
+var clusteredSince = time.Unix(0, 0).UTC()
+
+func (s *clusteredPolicy) recall(alone bool) Role {
+	if alone || s.hadMeta {
+		return RoleLeader
+	}
+	return RoleOpen
+}
+
+// ownClaim returns nil until the meta group is usable. Until then a single leader may keep serving.
+func (s *clusteredPolicy) ownClaim() *api.Claim {
+	if !s.isMetaUsable() {
+		return nil
+	}
+	return &api.Claim{Since: clusteredSince, Streams: true, Shared: true}
+}
+
+func (s *clusteredPolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
+	if c != nil && c.Foreign && s.ownClaim() == nil && !s.standsBy() {
+		s.followLocked(server, *c)
+		close(s.replaced)
+		s.opt.Log.Warnf("%s", s.explain(server))
+		return true
+	}
+	switch {
+	case c == nil || c.Shared || s.ownClaim() == nil:
+		delete(s.rivals, server)
+	case s.noteRivalLocked(server):
+		s.opt.Log.Errorf("%s", rivalText(server))
+	}
+	return false
+}
+
+// noteStreams does nothing: the claim of a clustered server does not depend on its streams.
+func (s *clusteredPolicy) noteStreams() {}
+
+func (s *clusteredPolicy) explain(leader string) string {
+	return fmt.Sprintf("JetStream stands by: nats-server %q serves streams in this system. This server migrates those in %s when the last nats-server is gone", leader, s.opt.Dir)
+}

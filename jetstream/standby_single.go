@@ -1,0 +1,107 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// singlePolicy is the standbyPolicy of servers that are not clustered: one leads and serves all streams,
+// and the others stand by.
+//
+// A server with streams wins over one without, and otherwise the one that served first. All servers reach
+// the same result from the claims that they exchange. A server that has stood by for one with streams
+// records that, so that it does not serve different streams under the same names just because it starts
+// first the next time.
+type singlePolicy struct {
+	*standbyState
+	started time.Time // immutable
+	claims  bool      // this server serves, or is about to; guarded by mu
+}
+
+// recall treats an unreadable record as none. A server that is alone ignores who led before.
+func (s *singlePolicy) recall(alone bool) Role {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
+	if err == nil {
+		err = json.Unmarshal(m.Data, &s.record)
+	}
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		s.opt.Log.Warnf("JetStream: the record of the leader cannot be read: %v", err)
+	}
+	if alone && s.record.Leader != "" {
+		s.record.Leader, s.record.Claim = "", api.Claim{}
+		s.saveLocked()
+	}
+	if s.leader, s.claim = s.record.Leader, s.record.Claim; s.leader != "" {
+		close(s.replaced)
+		s.opt.Log.Errorf("%s", s.explain(s.record.Leader))
+		return RoleStandby
+	}
+	s.claims = true
+	if alone || !s.record.Since.IsZero() {
+		return RoleLeader
+	}
+	return RoleOpen
+}
+
+func (s *singlePolicy) ownClaim() *api.Claim {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.claims {
+		return nil
+	}
+	return s.claimLocked()
+}
+
+func (s *singlePolicy) claimLocked() *api.Claim {
+	if s.record.Since.IsZero() {
+		return &api.Claim{Since: s.started}
+	}
+	return &api.Claim{Since: s.record.Since, Streams: true}
+}
+
+func (s *singlePolicy) noteClaimLocked(server string, c *api.Claim) (standBy bool) {
+	if c != nil && !s.claims && (server == s.leader || c.Before(server, &s.claim, s.leader)) {
+		s.followLocked(server, *c)
+	}
+	if c == nil || !s.claims {
+		delete(s.rivals, server)
+		return false
+	}
+	if s.claimLocked().Before(s.opt.Server, c, server) {
+		if s.noteRivalLocked(server) {
+			s.opt.Log.Errorf("%s", rivalText(server))
+		}
+		return false
+	}
+	s.claims, s.rivals = false, nil
+	s.followLocked(server, *c)
+	close(s.replaced)
+	s.opt.Log.Errorf("%s", s.explain(server))
+	return true
+}
+
+// noteStreams records when the first stream was created, which strengthens this server's claim.
+func (s *singlePolicy) noteStreams() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.record.Since.IsZero() {
+		s.record.Since = time.Now().UTC()
+		s.saveLocked()
+		s.opt.Claimed()
+	}
+}
+
+func (s *singlePolicy) explain(leader string) string {
+	return fmt.Sprintf("JetStream stands by: server %q serves the streams of this system, those in %s are not served. "+
+		"Take jetstream out of this server's configuration or, if that server is gone for good, remove %s and restart this one",
+		leader, s.opt.Dir, path.Join(s.opt.Dir, standbyFileName+".meta*"))
+}
