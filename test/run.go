@@ -20,8 +20,8 @@ var DefaultTestOptions = server.Options{
 	Cluster:               server.ClusterOpts{Name: "test"}, // clients are told; there are no routes without a port
 }
 
-// startPatience is how long a server may take until it is ready.
-const startPatience = 10 * time.Second
+// startTimeout is how long a server may take to become ready.
+const startTimeout = 10 * time.Second
 
 // RunDefaultServer runs a server where nats.DefaultURL points.
 func RunDefaultServer() *server.Server { return RunServer(nil) }
@@ -33,9 +33,8 @@ func RunRandClientPortServer() *server.Server {
 	return RunServer(&opts)
 }
 
-// RunServer starts a server and waits until it is ready. It panics if the options cannot
-// be, or the server is not ready within 10 seconds. Without options the default ones
-// count.
+// RunServer starts a server and waits until it is ready. It panics if the options are invalid, or the server is not
+// ready within 10 seconds. If opts is nil, the defaults apply.
 func RunServer(opts *server.Options) *server.Server { return RunServerCallback(opts, nil) }
 
 // RunServerCallback is RunServer; callback, if there is one, gets the server before it
@@ -53,12 +52,12 @@ func RunServerCallback(opts *server.Options, callback func(*server.Server)) *ser
 	if callback != nil {
 		callback(s)
 	}
-	new(group.Group).Go("start", s.Start) // many streams may take longer than anybody waits
-	if !s.ReadyForConnections(startPatience) {
+	new(group.Group).Go("start", s.Start) // opening many streams may take longer than the timeout
+	if !s.ReadyForConnections(startTimeout) {
 		if err := s.StartError(); err != nil {
 			panic(fmt.Errorf("test server: %w", err))
 		}
-		panic(fmt.Errorf("test server: not ready within %v", startPatience))
+		panic(fmt.Errorf("test server: not ready within %v", startTimeout))
 	}
 	return s
 }
@@ -75,14 +74,13 @@ func LoadConfig(file string) *server.Options {
 	return opts
 }
 
-// RunServerWithConfig is RunServer with the options of a configuration file, which it gives
-// too.
+// RunServerWithConfig is RunServer with the options of a configuration file, which it also returns.
 func RunServerWithConfig(file string) (*server.Server, *server.Options) {
 	return RunServerWithConfigOverrides(file, nil, nil)
 }
 
-// RunServerWithConfigOverrides is RunServerWithConfig; options, if it is there, may change
-// what the file says, and callback gets the server before it starts.
+// RunServerWithConfigOverrides is RunServerWithConfig; options, unless it is nil, may change what the file says, and
+// callback gets the server before it starts.
 func RunServerWithConfigOverrides(file string, options func(*server.Options), callback func(*server.Server)) (*server.Server, *server.Options) {
 	opts := LoadConfig(file)
 	if options != nil {

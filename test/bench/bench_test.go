@@ -26,16 +26,16 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // too large a one how the server holds publishers back.
 func window(sizeBytes int) int64 { return int64(max(64, min(4096, (4<<20)/max(sizeBytes, 1)))) }
 
-// wakeEvery is how many messages are received between looks at the total.
+// wakeEvery is the number of messages between checks of the total.
 const wakeEvery = 16
 
-// benchPatience is how long a request waits at most.
-const benchPatience = 20 * time.Second
+// benchTimeout is the timeout of a request.
+const benchTimeout = 20 * time.Second
 
 // sizes of payloads, in bytes.
 var sizes = []int{16, 128, 1024, 16 << 10}
 
-// counter receives on a subject and tells when so many messages are there.
+// counter counts the messages on a subject and signals when a number is reached.
 type counter struct {
 	n    atomic.Int64
 	more chan struct{}
@@ -72,8 +72,8 @@ func (c *counter) wake() {
 	}
 }
 
-// reach waits until n messages have been received. For the last few it keeps
-// the connection busy, since nobody tells about them.
+// reach waits until n messages have been received. For the last few it keeps the connection busy, since they trigger
+// no signal.
 func (c *counter) reach(b *testing.B, nc *nats.Conn, n int64) {
 	for c.n.Load() < n {
 		if n-c.n.Load() >= wakeEvery {
@@ -93,7 +93,7 @@ func publish(b *testing.B, nc *nats.Conn, m *nats.Msg, c *counter, total, copies
 	publishEach(b, nc, []*nats.Msg{m}, c, total, copies)
 }
 
-// publishEach is publish for several messages, which take turns.
+// publishEach is publish for several messages, which it sends in rotation.
 func publishEach(b *testing.B, nc *nats.Conn, messages []*nats.Msg, c *counter, total, copies int64) {
 	b.Helper()
 	window := window(len(messages[0].Data))
@@ -204,7 +204,7 @@ func BenchmarkFanIn(b *testing.B) {
 			for range publishers {
 				conns = append(conns, harness.Connect(b, srv))
 			}
-			// Each goes on only when all are within the window.
+			// Each publisher continues only when all are within the window.
 			each := int64(b.N)/publishers + 1
 			b.ResetTimer()
 			harness.Parallel(b, publishers, publishers, func(i int) error {
@@ -242,7 +242,7 @@ func BenchmarkRequest(b *testing.B) {
 		b.SetParallelism(16)
 		b.RunParallel(func(pb *testing.PB) {
 			for pb.Next() {
-				if _, err := nc.Request("bench.request", []byte("0123456789abcdef"), benchPatience); err != nil {
+				if _, err := nc.Request("bench.request", []byte("0123456789abcdef"), benchTimeout); err != nil {
 					b.Error(err)
 					return
 				}
@@ -252,14 +252,14 @@ func BenchmarkRequest(b *testing.B) {
 	b.Run("no responders", func(b *testing.B) {
 		nc := harness.Connect(b, srv)
 		for b.Loop() {
-			if _, err := nc.Request("bench.nobody", nil, benchPatience); err != nats.ErrNoResponders {
+			if _, err := nc.Request("bench.nobody", nil, benchTimeout); err != nats.ErrNoResponders {
 				b.Fatal(err)
 			}
 		}
 	})
 }
 
-// A client that comes, subscribes and goes.
+// A client connects, subscribes and disconnects.
 func BenchmarkConnect(b *testing.B) {
 	srv := harness.StartAny(b, "")
 	for b.Loop() {

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// BenchmarkReplicatedBucket reports the processor time that three servers take together for a direct get
-// and for a put, with 200 requests under way.
+// BenchmarkReplicatedBucket reports the processor time that three servers take together for a direct get and for a
+// put, with 200 requests in flight.
 func BenchmarkReplicatedBucket(b *testing.B) {
 	servers := harness.Cluster{}.Start(b, harness.StartBinary, 3, func(i int) string {
 		return fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3, sync_interval: 2m }", i, b.TempDir())

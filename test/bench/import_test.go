@@ -20,8 +20,8 @@ const importing = `accounts {
 
 func user(name string) nats.Option { return nats.UserInfo(name, "p") }
 
-// cpuPerOp reports the processor's time that the server took. The embedded
-// server's has its clients' in it: compare with a server of its own process.
+// cpuPerOp reports the server's CPU time. That of an embedded server includes its clients', so compare only with the
+// binary.
 func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
 	before := harness.CPU(b, srv)
 	b.ResetTimer()
@@ -30,7 +30,7 @@ func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
 	b.ReportMetric(float64(harness.CPU(b, srv)-before)/float64(b.N), "cpu-ns/op")
 }
 
-// requests asks for a service as clients do, each time with another reply subject.
+// requests calls a service as clients do, each time with another reply subject.
 func requests(subject string) []*nats.Msg {
 	list := make([]*nats.Msg, 1<<16)
 	for i := range list {

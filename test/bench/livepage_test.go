@@ -12,11 +12,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// BenchmarkLivePage measures how much of a core the live page costs a server while somebody looks,
-// with many clients that talk, and with many streams and consumers. Each round watches the server
-// for half a minute with the page open, and as long with the page closed:
-//
-//	go test -run - -bench LivePage -benchtime 5x ./test/bench
+// BenchmarkLivePage measures how much of a core the live page costs a server while it is open, with many clients that
+// talk, and with many streams and consumers. Each round watches the server for half a minute with the page open, and
+// as long with the page closed:  go test -run - -bench LivePage -benchtime 5x ./test/bench
 func BenchmarkLivePage(b *testing.B) {
 	const watched = 30 * time.Second
 	for name, c := range map[string]struct {
@@ -31,7 +29,7 @@ func BenchmarkLivePage(b *testing.B) {
 			srv := harness.StartBinary(b, fmt.Sprintf("ui: true\nping_interval: \"1h\"\njetstream { store_dir: %q }", b.TempDir()))
 			addStreams(b, srv, c.streams, c.consumers)
 			c.crowd.Start(b, srv)
-			spent(b, srv, watched) // what the clients have begun ends
+			spent(b, srv, watched) // lets the clients' startup work finish
 			var open, closed time.Duration
 			for b.Loop() {
 				page, err := http.Get(srv.MonitorURL() + "/ui/events")
@@ -51,7 +49,7 @@ func BenchmarkLivePage(b *testing.B) {
 	}
 }
 
-// spent returns how much processor time a server uses in a while.
+// spent returns the CPU time that a server uses during a period.
 func spent(b *testing.B, srv harness.Server, while time.Duration) time.Duration {
 	b.Helper()
 	before := harness.CPU(b, srv)

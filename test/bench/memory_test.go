@@ -79,9 +79,9 @@ func TestStreamMemory(t *testing.T) {
 	within("consumers", consumers, consumerBytes)
 }
 
-// Copies that have caught up give back the memory that this has taken, each but for 10 MB.
-func TestCopiesGiveMemoryBack(t *testing.T) {
-	const messages, copies, copyBytes = 100_000, 3, 10 << 20
+// Mirrors that have caught up release the memory that this took, except for 10 MB each.
+func TestMirrorsReleaseMemory(t *testing.T) {
+	const messages, mirrors, mirrorBytes = 100_000, 3, 10 << 20
 	srv := harness.StartBinary(t, fmt.Sprintf("jetstream { store_dir: %q, sync_interval: \"2m\" }", t.TempDir()))
 	nc := harness.Connect(t, srv)
 	js, err := jetstream.New(nc)
@@ -91,7 +91,7 @@ func TestCopiesGiveMemoryBack(t *testing.T) {
 	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "MANY", Subjects: []string{"device.>"}})
 	check(t, err)
 	publishMany(t, nc, messages, fullConsumers)
-	for i := range copies {
+	for i := range mirrors {
 		cfg := jetstream.StreamConfig{Name: fmt.Sprintf("COPY%d", i), Mirror: &jetstream.StreamSource{Name: "MANY"}}
 		if i == 0 {
 			cfg.Mirror, cfg.Sources = nil, []*jetstream.StreamSource{cfg.Mirror}
@@ -104,7 +104,7 @@ func TestCopiesGiveMemoryBack(t *testing.T) {
 			return info.State.Msgs == messages
 		})
 	}
-	budget := int64(serverBytes + (copies+1)*(copyBytes+messages*messageBytes))
+	budget := int64(serverBytes + (mirrors+1)*(mirrorBytes+messages*messageBytes))
 	harness.Until(t, "the memory is given back", func() bool { return harness.Memory(t, srv) <= budget })
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// wire is a stretch of network between two servers, which counts what passes.
+// wire is a TCP proxy between two servers that counts the bytes.
 type wire struct {
 	net.Listener
 	to    string
@@ -61,7 +61,7 @@ func (w *wire) carry(from, to net.Conn) {
 	}
 }
 
-// order returns the kind of message that most people send: text with much in common.
+// order returns a typical, compressible message: text that differs little from the next.
 func order() []byte {
 	return fmt.Appendf(nil, `{"order":"%08x","customer":{"id":%d,"name":"Customer %d","country":"DE"},"state":"paid","items":[`+
 		`{"sku":"A-%d","quantity":%d,"price":"%d.90"},{"sku":"B-%d","quantity":%d,"price":"%d.50"}],"total":"%d.40","currency":"EUR"}`,

@@ -27,7 +27,7 @@ type browser struct {
 	loaded  bool
 
 	own      string   // the server that pages may ask for more, "" for none
-	problems []string // what the page complained about, and what it asked other hosts for
+	problems []string // the page's errors, and its requests to other hosts
 }
 
 // browserLimit ends a browser that does not answer.
@@ -40,7 +40,7 @@ func startBrowser(t *testing.T) *browser {
 	ctx, cancel := context.WithTimeout(context.Background(), browserLimit)
 	cmd := exec.CommandContext(ctx, path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",
-		"--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1", // it shall reach nothing beyond this machine
+		"--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1", // it must reach nothing beyond this host
 		"--user-data-dir="+t.TempDir(), "about:blank")
 	theirs, ours, err := os.Pipe()
 	if err != nil {
@@ -76,7 +76,7 @@ func startBrowser(t *testing.T) *browser {
 	return b
 }
 
-// message is an answer or an event.
+// message is a response or an event.
 type message struct {
 	ID     int
 	Method string
@@ -85,7 +85,7 @@ type message struct {
 	Error  *struct{ Message string }
 }
 
-// call asks the browser for something and reads its answer, and the events before that.
+// call sends a DevTools command and reads its response, and the events before that.
 func (b *browser) call(method string, params, result any) {
 	b.t.Helper()
 	b.calls++
@@ -144,7 +144,7 @@ func (b *browser) read() message {
 	return m
 }
 
-// screen is what a page is looked at with.
+// screen is the display on which a page is shown.
 type screen struct {
 	name          string
 	width, height int
@@ -189,11 +189,11 @@ func eval[T any](b *browser, expression string) T {
 	return answer.Result.Value
 }
 
-// screenshot keeps a picture of the page where MIDGE_SCREENSHOTS names a folder.
+// screenshot keeps a picture of the page where MIDGE_SCREENSHOTS names a directory.
 func (b *browser) screenshot(name string) {
 	b.t.Helper()
-	folder := os.Getenv("MIDGE_SCREENSHOTS")
-	if folder == "" {
+	dir := os.Getenv("MIDGE_SCREENSHOTS")
+	if dir == "" {
 		return
 	}
 	var picture struct{ Data string }
@@ -202,7 +202,7 @@ func (b *browser) screenshot(name string) {
 	b.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true, "clip": clip}, &picture)
 	data, err := base64.StdEncoding.DecodeString(picture.Data)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(folder, name+".png"), data, 0o644)
+		err = os.WriteFile(filepath.Join(dir, name+".png"), data, 0o644)
 	}
 	if err != nil {
 		b.t.Error(err)

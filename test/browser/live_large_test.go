@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// generated answers for clusters of so many servers each, all of which have routes, and a gateway
-// to the first server of the other clusters.
+// generated is a fake source of responses for clusters of so many servers each. All have routes, and a gateway to the
+// first server of each other cluster.
 type generated struct {
 	clusters, servers int
 	name              string // before that of each cluster

@@ -64,7 +64,7 @@ const liveLook = `(async () => {
 	};
 })()`
 
-// liveAsk fills in the form as a person does, and returns what the answer says.
+// liveAsk fills in the form as a person does, and returns what the response says.
 const liveAsk = `(async () => {
 	const form = document.querySelector("#where"), frame = document.querySelector("#answer");
 	for (const [name, value] of Object.entries({ subject: "orders.new", user: "shop", password: "demo" })) form.elements[name].value = value;
@@ -118,8 +118,8 @@ func lookAtDemo(t *testing.T, b *browser) {
 	}
 }
 
-// askWhy clicks on the button beside the lost message, fills in what only its sender knows, and
-// returns what the answer says.
+// askWhy clicks on the button beside the lost message, fills in what only its sender knows, and returns what the
+// response says.
 const askWhy = `(async user => {
 	const changed = () => new Promise(done => new MutationObserver((_, o) => { o.disconnect(); done(); }).observe(document.body, { subtree: true, childList: true }));
 	while (!document.querySelector("#drops button")) await changed();

@@ -23,10 +23,10 @@ import (
 // readme is the screen that the pictures in the README are taken from.
 var readme = screen{"readme", 1000, 1070, false}
 
-// TestReadmePictures takes the pictures of the README anew: see make pictures.
+// TestReadmePictures takes the pictures of the README again: see make pictures.
 func TestReadmePictures(t *testing.T) {
-	folder := os.Getenv("MIDGE_PICTURES")
-	if folder == "" {
+	dir := os.Getenv("MIDGE_PICTURES")
+	if dir == "" {
 		t.Skip("make pictures takes them")
 	}
 	b := startBrowser(t)
@@ -36,7 +36,7 @@ func TestReadmePictures(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	b.open(file, readme)
-	b.picture(filepath.Join(folder, "trace-page.png"))
+	b.picture(filepath.Join(dir, "trace-page.png"))
 	page, server := startDemo(t, "denied")
 	nc := harness.ConnectTo(t, server, nats.UserInfo("shop", "demo"))
 	stop := make(chan struct{})
@@ -58,7 +58,7 @@ func TestReadmePictures(t *testing.T) {
 		while (!busy() || !document.querySelector("#drops button")) await new Promise(requestAnimationFrame);
 		return true;
 	})()`)
-	b.picture(filepath.Join(folder, "live-page.png"))
+	b.picture(filepath.Join(dir, "live-page.png"))
 }
 
 // picture writes what is on the screen as a small file.

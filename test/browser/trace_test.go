@@ -73,8 +73,7 @@ func lookAt(t *testing.T, b *browser, name, file string, servers, hops int) {
 	}
 }
 
-// A trace as a file, as a colleague opens it: of the demo, of large systems, and with names
-// that would like to be more than text.
+// A trace as a file, as a colleague opens it: of the demo, of large systems, and with names that contain markup.
 func TestTracePage(t *testing.T) {
 	midge := harness.Binary(t)
 	b := startBrowser(t)

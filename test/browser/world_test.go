@@ -101,8 +101,8 @@ func superCluster(clusters, servers int) (list []*trace.Message) {
 	return list
 }
 
-// troubles returns traces with all that can be odd: a server that gets two copies, clocks that
-// differ, servers that do not answer or cannot trace, and messages that are refused.
+// troubles returns traces with every anomaly: a server that gets the message twice, clock skew, servers that do not
+// respond or cannot trace, and messages that are refused.
 func troubles() []*trace.Message {
 	const micro = time.Microsecond
 	refused := func(e trace.Event, why string) trace.Event {

@@ -36,7 +36,7 @@ func TestAccountIsolation(t *testing.T) {
 	})
 }
 
-// Streams and services cross where both sides agree, under the importer's name.
+// Streams and services cross accounts where export and import match, under the importer's subject.
 func TestImportsAndExports(t *testing.T) {
 	const config = `accounts {
 		SHOP {
@@ -74,7 +74,7 @@ func TestImportsAndExports(t *testing.T) {
 	})
 }
 
-// Subjects are mapped before anything else; tokens move about.
+// Subjects are mapped before anything else, and a mapping can reorder tokens.
 func TestMappings(t *testing.T) {
 	const config = `accounts {
 		A {

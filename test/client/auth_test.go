@@ -152,7 +152,7 @@ func TestNoAuthUser(t *testing.T) {
 		guest := admitted(t, srv)
 		if guest.AuthRequired() {
 			// Only the first INFO leaves it out; the second one says it.
-			t.Log("the library has taken over auth_required from the second INFO")
+			t.Log("the client library has adopted auth_required from the second INFO")
 		}
 		if harness.ReadInfo(t, srv).AuthRequired {
 			t.Error("the first INFO asks for credentials in spite of no_auth_user")
@@ -180,9 +180,8 @@ func TestAuthTimeout(t *testing.T) {
 	})
 }
 
-// Users of the system account are there for its sake: who gives no credentials
-// still comes in, to the global account, unless somebody else has users or an
-// authorization block asks for credentials. [A-6]
+// Users of the system account do not turn authentication on: a client without credentials still joins the global
+// account, unless another account has users or an authorization block requires credentials. [A-6]
 func TestOnlySystemUsers(t *testing.T) {
 	const system = `system_account: SYS
 accounts { SYS { users: [ { user: admin, password: s3cr3t } ] }, APP { %s } }

@@ -106,7 +106,7 @@ func TestPedanticReportsSubjects(t *testing.T) {
 			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { errs <- err }))
 		other := harness.Connect(t, srv)
 		sub := harness.Subscribe(t, other, ">")
-		// The library closes the connection on an error it does not know.
+		// The client library closes the connection on an error it does not know.
 		if err := nc.Publish("a.*", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestNoEcho(t *testing.T) {
 	})
 }
 
-// Without echo another member of the queue group gets the message. [P-16]
+// Without echo, another member of the queue group gets the message. [P-16]
 func TestNoEchoTriesOtherMembers(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		quiet := harness.Connect(t, srv, nats.NoEcho())
@@ -147,7 +147,7 @@ func TestNoEchoTriesOtherMembers(t *testing.T) {
 	})
 }
 
-// Callbacks of the connection's life come in order.
+// The connection's callbacks are called in order.
 func TestConnectionCallbacks(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		events := make(chan string, 10)
@@ -172,7 +172,7 @@ func TestConnectionCallbacks(t *testing.T) {
 	})
 }
 
-// Inboxes of a user may lie below a prefix of its own.
+// A user's inboxes may have a custom prefix.
 func TestInboxPrefix(t *testing.T) {
 	const config = `authorization { users: [
 		{user: svc, password: pw}
@@ -193,12 +193,12 @@ func TestInboxPrefix(t *testing.T) {
 	})
 }
 
-// A full server sends the next client away, until there is room again. [P-30]
+// A server at max_connections refuses the next client until a connection closes. [P-30]
 func TestMaxConnections(t *testing.T) {
 	harness.Everywhere(t, `max_connections: 2`, func(t *testing.T, srv harness.Server) {
 		one := harness.Connect(t, srv)
 		harness.Connect(t, srv)
-		// The library may see the end of the connection before the -ERR.
+		// The client library may see the end of the connection before the -ERR.
 		if nc, err := harness.Dial(srv); err == nil {
 			nc.Close()
 			t.Fatal("the third client was let in")
@@ -209,7 +209,7 @@ func TestMaxConnections(t *testing.T) {
 			t.Errorf("reason %q", reason)
 		}
 		one.Close()
-		harness.Until(t, "there is room again", func() bool {
+		harness.Until(t, "a connection is accepted again", func() bool {
 			nc, err := harness.Dial(srv)
 			if err == nil {
 				nc.Close()
@@ -243,8 +243,8 @@ func TestRetryOnFailedConnect(t *testing.T) {
 	})
 }
 
-// A block for what midge does not speak is no reason not to serve, beside streams either:
-// the log says that nobody uses it. [C-3]
+// A block for a protocol that midge does not support does not stop it from serving, with or without JetStream. The log
+// reports the block as unused. [C-3]
 func TestServesBesideUnusedBlock(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }", t.TempDir()))

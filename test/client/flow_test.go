@@ -52,8 +52,7 @@ func TestRTT(t *testing.T) {
 	})
 }
 
-// A publisher that is told the limit keeps to it; one that does not is closed.
-// [P-9]
+// A client that knows max_payload respects it, and one that exceeds it is closed. [P-9]
 func TestMaxPayload(t *testing.T) {
 	harness.Everywhere(t, `max_payload: 100`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
@@ -78,7 +77,7 @@ func TestMaxPayload(t *testing.T) {
 	})
 }
 
-// The server asks whether a client is there, and the library answers.
+// The server sends PINGs, and the client library responds.
 func TestPingPong(t *testing.T) {
 	harness.Everywhere(t, `ping_interval: "100ms", ping_max: 8`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.NoReconnect())
@@ -119,8 +118,8 @@ func TestClientPings(t *testing.T) {
 	})
 }
 
-// A reader that stops is closed, without a word, when too much waits for it;
-// others do not notice. [P-24]
+// A client that stops reading is closed, without an -ERR, when too much is pending for it. Others are unaffected.
+// [P-24]
 func TestSlowConsumer(t *testing.T) {
 	const config = `max_pending: 1MB, max_payload: 64KB, write_deadline: "10s"`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
@@ -162,8 +161,7 @@ func TestSlowConsumer(t *testing.T) {
 	})
 }
 
-// A subscription whose callback is too slow loses messages in the library and
-// says so; the connection stays.
+// A subscription whose callback is too slow loses messages in the client library and says so; the connection stays.
 func TestSlowCallback(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		errs := make(chan error, 10)
@@ -187,7 +185,7 @@ func TestSlowCallback(t *testing.T) {
 	})
 }
 
-// Two thousand clients, each with an inbox, all of them heard.
+// Two thousand clients each have an inbox, and all receive their messages.
 func TestTwoThousandConnections(t *testing.T) {
 	const n = 2000
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {

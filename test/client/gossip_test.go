@@ -27,7 +27,7 @@ func TestClientAdvertise(t *testing.T) {
 	})
 }
 
-// needsCluster skips a test, out loud, on a server that does not cluster.
+// needsCluster skips a test, with a visible message, on a server that does not cluster.
 func needsCluster(t *testing.T, srv harness.Server) {
 	t.Helper()
 	if srv.ClusterAddr() == "" {
@@ -35,7 +35,7 @@ func needsCluster(t *testing.T, srv harness.Server) {
 	}
 }
 
-// A clustered server without a route has nobody to tell about. [P-27]
+// A clustered server without routes announces no other servers. [P-27]
 func TestClusterOfOne(t *testing.T) {
 	config := "server_name: lonely" + harness.Cluster{}.String()
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {

@@ -17,7 +17,7 @@ const lameDuckSoon = `
 	lame_duck_grace_period: "100ms"
 	lame_duck_duration: "30s"`
 
-// Clients are told, new ones are not let in, then the server goes. [P-26] [C-16]
+// In lame duck mode clients are notified, new ones are refused, and then the server exits. [P-26] [C-16]
 func TestLameDuck(t *testing.T) {
 	harness.Everywhere(t, lameDuckSoon, func(t *testing.T, srv harness.Server) {
 		told, closed := make(chan struct{}), make(chan struct{})
@@ -36,8 +36,8 @@ func TestLameDuck(t *testing.T) {
 	})
 }
 
-// While it is a lame duck the server works for those who are still there. Old
-// clients are not told, since they would not understand. [P-26] [P-27]
+// In lame duck mode the server keeps serving connected clients. Old clients are not notified, since they would not
+// understand. [P-26] [P-27]
 func TestLameDuckStillWorks(t *testing.T) {
 	const config = `
 		lame_duck_grace_period: "20s"
@@ -66,7 +66,7 @@ func TestLameDuckStillWorks(t *testing.T) {
 	})
 }
 
-// A lame duck takes no new clients, and tells load balancers so, whatever they ask. [C-16] [M-5]
+// A lame duck accepts no new clients, and fails every form of health check. [C-16] [M-5]
 func TestLameDuckIsNotHealthy(t *testing.T) {
 	const config = `
 		lame_duck_grace_period: "20s"

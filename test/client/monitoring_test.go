@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Every page is there, in JSON, for pages of other origins too. [M-1] [M-2]
+// Every page is served as JSON, also for cross-origin requests. [M-1] [M-2]
 func TestMonitoringPages(t *testing.T) {
 	pages := map[string][]string{
 		"/varz":      {"server_id", "server_name", "version", "go", "host", "port", "max_payload", "connections", "subscriptions", "in_msgs", "mem", "cores", "start", "now", "uptime", "http_req_stats", "cluster", "gateway", "leaf"},
@@ -121,7 +121,7 @@ func TestMonitoringWhileClientsWork(t *testing.T) {
 	})
 }
 
-// Pages of many connections are cut, sorted and filtered. [M-3]
+// /connz supports paging, sorting and filtering. [M-3]
 func TestConnzPages(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}] }, B { users: [{user: b, password: pw}] } }`
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
@@ -181,8 +181,7 @@ func TestClosedConnections(t *testing.T) {
 	})
 }
 
-// /varz tells how the server is reached, who may connect and which servers it
-// knows, with the defaults that hold. [M-1]
+// /varz shows the listeners, the authentication settings and the known servers, with the defaults filled in. [M-1]
 func TestVarzTellsOfPortsAndLinks(t *testing.T) {
 	cert, key := harness.NewAuthority(t).Issue(t, "server", "")
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {

@@ -12,8 +12,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// complaints connects a user whose permission errors are collected, as texts in
-// lower case as the library gives them.
+// complaints connects a user and collects its permission errors, in lower case as the client library reports them.
 func complaints(t *testing.T, srv harness.Server, user string) (*nats.Conn, <-chan string) {
 	t.Helper()
 	errs := make(chan string, 100)
@@ -34,7 +33,7 @@ func expectComplaint(t *testing.T, errs <-chan string, text string) {
 	}
 }
 
-// Publishing is allowed by list, and denied in spite of it. [P-19]
+// An allow list permits publishing, and a deny list overrides it. [P-19]
 func TestPublishPermissions(t *testing.T) {
 	const config = `authorization { users: [
 		{user: all, password: pw}
@@ -56,8 +55,7 @@ func TestPublishPermissions(t *testing.T) {
 	})
 }
 
-// A wildcard subscription must lie within what is allowed; what overlaps a deny
-// is filtered. [P-19]
+// A wildcard subscription must be covered by the allow list; what overlaps a deny is filtered. [P-19]
 func TestSubscribePermissions(t *testing.T) {
 	const config = `authorization { users: [
 		{user: all, password: pw}
@@ -121,7 +119,7 @@ func TestQueuePermissions(t *testing.T) {
 	})
 }
 
-// A service may answer whom it was asked by, so often and not more. [P-19] [A-3]
+// allow_responses lets a service reply to its requesters, up to the configured number of times. [P-19] [A-3]
 func TestAllowResponses(t *testing.T) {
 	const config = `authorization { users: [
 		{user: all, password: pw}
@@ -158,7 +156,7 @@ func TestAllowResponses(t *testing.T) {
 	})
 }
 
-// The right to answer ends by time. [A-3]
+// The permission to reply expires. [A-3]
 func TestAllowResponsesExpire(t *testing.T) {
 	const config = `authorization { users: [
 		{user: all, password: pw}

@@ -10,16 +10,14 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// patient makes a client come back again and again, without pauses that a test
-// would wait for.
+// patient makes a client reconnect indefinitely, with short pauses.
 func patient(options ...nats.Option) []nats.Option {
 	return append([]nats.Option{
 		nats.MaxReconnects(-1), nats.ReconnectWait(10 * time.Millisecond), nats.ReconnectJitter(0, 0),
 	}, options...)
 }
 
-// When a server comes back its clients come back, with their subscriptions and
-// with what they published meanwhile. [P-29]
+// When a server returns its clients reconnect, with their subscriptions and with what they published meanwhile. [P-29]
 func TestReconnectKeepsSubscriptions(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, "")

@@ -9,8 +9,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Users come and go while the server runs. Those that stay keep their
-// connections. [C-18]
+// A reload adds and removes users. Those that remain keep their connections. [C-18]
 func TestReloadUsers(t *testing.T) {
 	const before = `authorization { users: [
 		{user: stays, password: pw}
@@ -35,7 +34,7 @@ func TestReloadUsers(t *testing.T) {
 		srv.Reload(t, after)
 		harness.Receive(t, "the changed user is closed", closed["changes"])
 		harness.Receive(t, "the removed user is closed", closed["goes"])
-		// Only whose credentials have become wrong is told so.
+		// Only clients whose credentials have become invalid get an error.
 		if err := harness.Receive(t, "the changed user is told", told); !errors.Is(err, nats.ErrAuthorization) {
 			t.Errorf("the changed user is told %v, want %v", err, nats.ErrAuthorization)
 		}
@@ -56,7 +55,7 @@ func TestReloadUsers(t *testing.T) {
 	})
 }
 
-// Permissions change under a living connection. [C-18] [P-19]
+// Permissions change on an open connection. [C-18] [P-19]
 func TestReloadPermissions(t *testing.T) {
 	const config = `authorization { users: [
 		{user: all, password: pw}

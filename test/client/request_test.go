@@ -81,7 +81,7 @@ func TestRequestMany(t *testing.T) {
 		seen := map[string]bool{}
 		for m, err := range answers.MsgsTimeout(longest) {
 			if err != nil {
-				// The library says so when the last expected answer was read.
+				// The client library says so when the last expected answer was read.
 				if !errors.Is(err, nats.ErrMaxMessages) {
 					t.Fatal(err)
 				}
@@ -141,8 +141,8 @@ func TestNoResponders(t *testing.T) {
 	})
 }
 
-// Somebody who listens but does not answer is no lack of responders; and once
-// the last one has left there is.
+// A subscriber that does not reply still counts as a responder. Once the last one has left, requests get "no
+// responders".
 func TestNoRespondersFollowsInterest(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)

@@ -96,7 +96,7 @@ func pump(n int, next func() (*nats.Msg, error)) <-chan *nats.Msg {
 	return got
 }
 
-// The server stops after the last wanted message, whoever asks. [P-14]
+// The server stops delivering once the auto-unsubscribe limit is reached. [P-14]
 func TestAutoUnsubscribe(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		nc, sender := harness.Connect(t, srv), harness.Connect(t, srv)

@@ -196,7 +196,7 @@ func TestUserInfo(t *testing.T) {
 	})
 }
 
-// The life of connections is told to operators, and to nobody else. [M-8] [M-20]
+// Connect and disconnect events go to the system account, and nowhere else. [M-8] [M-20]
 func TestConnectionEvents(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
 		connects := harness.Subscribe(t, admin, "$SYS.ACCOUNT.APP.CONNECT")
@@ -244,7 +244,7 @@ func TestConnectionEvents(t *testing.T) {
 	})
 }
 
-// A server tells how it is, and when it goes. [M-9] [M-10]
+// A server publishes its statistics and its shutdown. [M-9] [M-10]
 func TestServerEvents(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
 		id := admin.ConnectedServerId()
@@ -274,7 +274,7 @@ func TestServerEvents(t *testing.T) {
 	})
 }
 
-// An operator can send a client away, or ask it to move. [M-14]
+// An operator can kick a client, or ask it to reconnect elsewhere. [M-14]
 func TestKickAndMove(t *testing.T) {
 	harness.Everywhere(t, system, func(t *testing.T, srv harness.Server) {
 		harness.Needs(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")

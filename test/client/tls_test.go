@@ -68,7 +68,7 @@ func TestTLSRefusesPlainText(t *testing.T) {
 	})
 }
 
-// With verify only clients with a certificate of the authority come in.
+// With verify, only clients with a certificate from the authority are accepted.
 func TestTLSVerify(t *testing.T) {
 	a, other := harness.NewAuthority(t), harness.NewAuthority(t)
 	harness.Everywhere(t, tlsBlock(t, a, "verify: true"), func(t *testing.T, srv harness.Server) {
@@ -118,7 +118,7 @@ func TestReloadOfMappedUsers(t *testing.T) {
 	})
 }
 
-// With handshake_first nothing is said in clear. [P-25]
+// With handshake_first nothing is sent in plain text. [P-25]
 func TestTLSHandshakeFirst(t *testing.T) {
 	a := harness.NewAuthority(t)
 	plain := tlsBlock(t, a, "")
@@ -134,7 +134,7 @@ func TestTLSHandshakeFirst(t *testing.T) {
 	})
 }
 
-// With auto those who wait get INFO in clear and upgrade.
+// With auto, clients that wait get INFO in plain text and upgrade.
 func TestTLSHandshakeFirstAuto(t *testing.T) {
 	a := harness.NewAuthority(t)
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {

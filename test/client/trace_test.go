@@ -150,7 +150,7 @@ func TestTraceOnly(t *testing.T) {
 	})
 }
 
-// Why did it not arrive? Echo, permissions.
+// A trace says why a message was not delivered: no echo, or permissions.
 func TestTraceTellsWhyNot(t *testing.T) {
 	const config = `authorization { users: [
 		{user: all, password: pw}
@@ -270,8 +270,8 @@ func TestTraceAcrossAccounts(t *testing.T) {
 	})
 }
 
-// Sampled messages of programs that know only W3C trace contexts are traced to
-// the account's destination, and the header stays as it is.
+// Sampled messages of programs that know only W3C trace contexts are traced to the account's destination, and the
+// header is unchanged.
 func TestTraceparent(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}], msg_trace: "acc.trace" } }`
 	tracing(t, config, func(t *testing.T, srv harness.Server) {
@@ -315,8 +315,7 @@ func TestTraceSampling(t *testing.T) {
 			}
 		}
 		harness.Flush(t, nc)
-		// Trace messages are sent behind the scenes; those that are still under
-		// way are few.
+		// Trace messages are sent asynchronously, and only a few can still be in flight.
 		harness.Until(t, "about a quarter is traced", func() bool { return pending(t, traces) > n/5 })
 		harness.Flush(t, nc)
 		if got := pending(t, traces); got > n/3 {

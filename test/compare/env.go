@@ -88,7 +88,7 @@ func (e *env) addMemory(f figures, name figure, before resources, unitBytes floa
 	}
 }
 
-// rest leaves the servers alone for a while.
+// rest leaves the servers idle for a while.
 func (e *env) rest(d time.Duration) error {
 	select {
 	case <-time.After(d):

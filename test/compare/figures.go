@@ -26,7 +26,7 @@ const (
 	startTime     figure = "start-ms"     // until the server serves
 	failoverTime  figure = "failover-ms"  // from the leader's death to the next acknowledgement
 	catchUpTime   figure = "catch-up-ms"  // until a replica that returns is current
-	idleCoreShare figure = "core-%"       // processor time at rest
+	idleCoreShare figure = "core-%"       // processor time while idle
 )
 
 // figures are the outcome of one round on one binary.

@@ -1,6 +1,6 @@
 package main
 
-// Workloads in which a cluster rests, loses a server or gets one back.
+// Workloads in which a cluster is idle, loses a server or gets one back.
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// restingStreams creates n replicated streams and measures what they cost while nobody uses them.
-func restingStreams(e *env, n int) (figures, error) {
+// idleStreams creates n replicated streams and measures what they cost while nobody uses them.
+func idleStreams(e *env, n int) (figures, error) {
 	window := time.Duration(n) * 10 * time.Millisecond
 	js, err := e.jetStream()
 	if err != nil {

@@ -71,7 +71,7 @@ var workloads = []workload{
 	{"js-r3-1", "stream with three replicas, one publish at a time", 5_000, threeStores(syncLater), streamPublish(jetstream.FileStorage, 1, 128)},
 	{"js-r3-durable-256", "as js-r3-256 with every ack on disk", 20_000, threeStores(syncAlways), streamPublish(jetstream.FileStorage, 256, 128)},
 	{"js-r3-durable-1", "as js-r3-1 with every ack on disk", 500, threeStores(syncAlways), streamPublish(jetstream.FileStorage, 1, 128)},
-	{"js-r3-rest", "1,000 streams with three replicas that nobody uses", 1000, threeStores(syncLater), restingStreams},
+	{"js-r3-rest", "1,000 streams with three replicas that nobody uses", 1000, threeStores(syncLater), idleStreams},
 	{"js-r3-failover", "kill -9 of a stream's leader, until the next acknowledgement", 1000, threeStores(syncLater), failover},
 	{"js-r3-catch-up", "500 publishes/s of 16 KiB while a replica fetches 2 GB; each server's default sync", 131_072, threeStores(syncDefault), catchUp},
 

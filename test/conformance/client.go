@@ -88,7 +88,7 @@ func newClient(spec connSpec, report func(event)) *client {
 
 // dial connects, and starts the read loop if the server accepts the client.
 func (c *client) dial(addr string) error {
-	conn, err := net.DialTimeout("tcp", addr, patience)
+	conn, err := net.DialTimeout("tcp", addr, waitTimeout)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (c *client) handshake() error {
 			return err
 		}
 	}
-	if err := c.conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		return err
 	}
 	steps := []func() error{c.readGreeting}
@@ -153,7 +153,7 @@ func (c *client) readGreeting() error {
 	return json.Unmarshal([]byte(args), &c.info)
 }
 
-// logIn sends CONNECT. The response to a PING says whether it was accepted.
+// logIn sends CONNECT. The response to a PING reports whether it was accepted.
 func (c *client) logIn() error {
 	options, err := c.spec.connectOptions(c.info.Nonce)
 	if err != nil {
@@ -215,7 +215,7 @@ func (c *client) send(text string) {
 }
 
 func (c *client) sendLocked(text string) {
-	if text != "" && c.conn.SetWriteDeadline(time.Now().Add(patience)) == nil {
+	if text != "" && c.conn.SetWriteDeadline(time.Now().Add(waitTimeout)) == nil {
 		_, _ = io.WriteString(c.conn, text) // see send
 	}
 }
@@ -255,7 +255,7 @@ func (c *client) flush() error {
 	select {
 	case <-pong:
 	case <-c.ended:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		return fmt.Errorf("connection %s: no PONG", c.spec.ID)
 	}
 	return nil

@@ -38,7 +38,7 @@ var errorPaths = []string{"error.code", "error.err_code", "error.description"}
 func (r *run) jetStream(spec jsSpec, until condition, onlyReads bool) any {
 	c := r.conn(spec.Conn)
 	subject, body := r.expand(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expand(string(spec.Body))
-	limit := patience
+	limit := waitTimeout
 	if onlyReads {
 		limit = askAgainAfter
 	} else if len(until) > 0 {
@@ -172,8 +172,8 @@ func (g groupInfo) unsettled(followers int, not string) error {
 	return nil
 }
 
-// assignRoles hands out spec.Others to running servers first, among them to those
-// with a replica first, and then by name.
+// assignRoles assigns spec.Others to running servers first, among them to those with a replica first, and then by
+// name.
 func (r *run) assignRoles(spec leaderSpec, group groupInfo) {
 	rank := func(name string) int {
 		switch {

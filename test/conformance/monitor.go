@@ -35,7 +35,7 @@ type links struct {
 }
 
 // monitorClient keeps no connections: ports go from server to server.
-var monitorClient = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+var monitorClient = &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 
 // fetch makes a request to the monitoring port and reads the whole response.
 func (s *server) fetch(spec httpSpec) (status int, headers http.Header, body []byte, err error) {

@@ -37,7 +37,7 @@ func (spec connSpec) loginName() string {
 	return "-"
 }
 
-// path is a pair of servers on which a probe is under way.
+// path is a pair of servers on which a probe is in flight.
 type path struct {
 	pair, subject string
 	from, to      *client
@@ -46,7 +46,7 @@ type path struct {
 
 // probe waits until a message has passed between all pairs that the recording lists.
 func (r *run) probe() {
-	if _, stuck := r.probePairs(r.reach, patience); len(stuck) > 0 {
+	if _, stuck := r.probePairs(r.reach, waitTimeout); len(stuck) > 0 {
 		r.fatalf("no message passes for %q", stuck)
 	}
 }

@@ -82,7 +82,7 @@ func (r *run) observe() (outcomes []outcome) {
 		direct := r.act(st)
 		r.synchronize(st)
 		elapse(st.RecordMillis)
-		poll(patience, func() bool { return !r.inbox.await(len(r.inbox.peek())+1, duration(silenceMillis)) })
+		poll(waitTimeout, func() bool { return !r.inbox.await(len(r.inbox.peek())+1, duration(silenceMillis)) })
 		outcomes = append(outcomes, r.conclude(st, direct, 0))
 	}
 	return outcomes

@@ -29,7 +29,7 @@ func (p programs) of(sc *scenario, server string) string {
 	return p.main
 }
 
-// run is one performance of a scenario. What keeps it from going on ends the test.
+// run is one execution of a scenario. An error that keeps it from continuing ends the test.
 type run struct {
 	t        testing.TB
 	scenario *scenario
@@ -95,8 +95,7 @@ func (r *run) serverVariables(name string) map[string]string {
 	return variables
 }
 
-// setUp does all that comes before the first step. What arrives meanwhile is part
-// of that step's outcome.
+// setUp does all that precedes the first step. Events that arrive meanwhile are part of that step's outcome.
 func (r *run) setUp() {
 	sc := r.scenario
 	for _, stage := range sc.Start {

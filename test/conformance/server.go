@@ -140,7 +140,7 @@ func (r *run) start(names []string) {
 // greet connects once and notes the server's id. Recorded counts of connections
 // include this one.
 func (s *server) greet(tlsFirst bool) error {
-	conn, err := net.DialTimeout("tcp", s.variables["client"], patience)
+	conn, err := net.DialTimeout("tcp", s.variables["client"], waitTimeout)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (s *server) greet(tlsFirst bool) error {
 	if tlsFirst {
 		return nil
 	}
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		return err
 	}
 	line, err := bufio.NewReader(conn).ReadString('\n')
@@ -173,8 +173,8 @@ func readText(name string) string {
 // the test has failed.
 func (s *server) finish(t testing.TB) {
 	if s.running() && !closedInTime(s.ended) {
-		t.Errorf("server %s did not stop within %v", s.name, patience)
-		s.signal(syscall.SIGQUIT) // its log then says what all goroutines do
+		t.Errorf("server %s did not stop within %v", s.name, waitTimeout)
+		s.signal(syscall.SIGQUIT) // makes it log the stacks of all goroutines
 		closedInTime(s.ended)
 	}
 	log := s.log()

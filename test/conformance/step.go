@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// rawGraceMillis is how long raw connections are watched after the last step.
-// They take no PING, so there is no barrier for them; on a busy machine this can
-// miss a line too many, but never fails a scenario that is right.
+// rawGraceMillis is how long raw connections are watched after the last step. They take no PING, so there is no
+// barrier for them; on a busy host this can miss a line too many, but never fails a scenario that is right.
 const rawGraceMillis = 50
 
 // begin notes that step i starts now, and returns it.
@@ -35,14 +34,14 @@ func (r *run) play(st step, want expectation) outcome {
 		direct = r.actWhenAvailable(st, want)
 	}
 	r.synchronize(st)
-	r.inbox.await(want.events(), patience+duration(st.RecordMillis))
+	r.inbox.await(want.events(), waitTimeout+duration(st.RecordMillis))
 	return r.conclude(st, direct, want.events())
 }
 
-// actWhenAvailable does a step once. That means waiting while the JetStream API turns
-// requests away for want of a leader: a starved cluster may hold an election at any time.
+// actWhenAvailable does a step once. That means waiting while the JetStream API refuses requests because it has no
+// leader: a starved cluster may hold an election at any time.
 func (r *run) actWhenAvailable(st step, want expectation) (direct outcome) {
-	poll(patience, func() bool {
+	poll(waitTimeout, func() bool {
 		direct = r.act(st)
 		result := direct["result"]
 		return !equal(asObject(result)["error.err_code"], errCodeUnavailable) || want.allowsResult(result)
@@ -53,7 +52,7 @@ func (r *run) actWhenAvailable(st step, want expectation) (direct outcome) {
 // readUntil repeats a step that only reads until it shows what is wanted. State
 // such as counters, mirrors and followers trails what a client was told.
 func (r *run) readUntil(st step, want expectation) (direct outcome) {
-	poll(patience, func() bool {
+	poll(waitTimeout, func() bool {
 		if direct != nil && st.Request != nil {
 			r.withdrawRequest()
 		}
@@ -61,7 +60,7 @@ func (r *run) readUntil(st step, want expectation) (direct outcome) {
 		if st.Request == nil {
 			return want.allowsResult(direct["result"])
 		}
-		return !r.inbox.await(want.events(), patience) || want.diff(r.outcome(direct, r.inbox.peek())) == ""
+		return !r.inbox.await(want.events(), waitTimeout) || want.diff(r.outcome(direct, r.inbox.peek())) == ""
 	})
 	return direct
 }

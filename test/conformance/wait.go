@@ -3,11 +3,11 @@ package conformance
 import "time"
 
 const (
-	// patience is how long anything may take before a run gives up. It is no
-	// measure: what is expected is there long before, on any machine.
-	patience = 30 * time.Second
+	// waitTimeout is how long anything may take before a run gives up. It only catches hangs: on any host, what a run
+	// waits for happens much sooner.
+	waitTimeout = 30 * time.Second
 
-	// A condition that nobody signals is looked at soon, then less and less often.
+	// Polling starts with a short interval and backs off.
 	firstPoll   = 2 * time.Millisecond
 	longestPoll = 100 * time.Millisecond
 )
@@ -28,8 +28,8 @@ func poll(limit time.Duration, done func() bool) bool {
 func (r *run) await(missing func() error) {
 	r.t.Helper()
 	var err error
-	if !poll(patience, func() bool { err = missing(); return err == nil }) {
-		r.fatalf("after %v: %v", patience, err)
+	if !poll(waitTimeout, func() bool { err = missing(); return err == nil }) {
+		r.fatalf("after %v: %v", waitTimeout, err)
 	}
 }
 
@@ -43,7 +43,7 @@ func closedInTime(ch <-chan struct{}) bool {
 	select {
 	case <-ch:
 		return true
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		return false
 	}
 }

@@ -1,4 +1,4 @@
-// Package deploy tries the examples that users copy from the folder deploy.
+// Package deploy tries the examples that users copy from the directory deploy.
 package deploy
 
 import (

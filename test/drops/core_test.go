@@ -26,11 +26,11 @@ var shop = harness.Cluster{}.String() + `
 	leafnodes { listen: "127.0.0.1:-1" }
 `
 
-// stories are how messages get lost, by the reason in the ledger.
+// stories are scenarios that lose messages, by the drop reason.
 var stories = map[string]struct {
 	subject string // of the example
 	from    string // its sender's name
-	to      string // the name of whoever should have had it
+	to      string // the name of the intended receiver
 	n       int64  // how many, 0 for any number
 	config  string // more than shop
 	tell    func(t *testing.T, srv harness.Server)
@@ -100,8 +100,7 @@ var stories = map[string]struct {
 	}},
 }
 
-// Each reason has its story, and the ledger says what was lost, and who sent it or did not
-// get it.
+// For each drop reason, the ledger reports the lost message and its sender or intended receiver.
 func TestReasons(t *testing.T) {
 	for reason, s := range stories {
 		t.Run(reason, func(t *testing.T) {
@@ -116,7 +115,7 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// open connects as user a, byte by byte, and says nothing of what it gets.
+// open connects as user a on a raw connection, and ignores what it receives.
 func open(t *testing.T, srv harness.Server) *harness.Wire {
 	t.Helper()
 	w := harness.OpenWire(t, srv)
@@ -125,7 +124,7 @@ func open(t *testing.T, srv harness.Server) *harness.Wire {
 	return w
 }
 
-// flood sends more than sockets take of what nobody reads.
+// flood sends more than the socket buffers of a client that does not read can hold.
 func flood(t *testing.T, nc *nats.Conn) {
 	t.Helper()
 	large := make([]byte, 500_000)

@@ -1,5 +1,4 @@
-// Package drops_test tells for each reason in the ledger of discarded messages how a message
-// comes to be there, with a real server and clients.
+// Package drops_test provokes each reason in the ledger of dropped messages, with running servers and clients.
 package drops_test
 
 import (
@@ -14,8 +13,8 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// patience is how long an answer may take.
-const patience = 20 * time.Second
+// waitTimeout is how long a response may take.
+const waitTimeout = 20 * time.Second
 
 // party is who sent a message, or should have had it.
 type party struct{ Kind, Name string }

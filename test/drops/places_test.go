@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The same figures are in all places. Strangers' texts are in examples only, which the users
-// of an account do not see.
+// All pages and services report the same figures. Text from other parties appears only in examples, which the users of
+// an account do not see.
 func TestPlaces(t *testing.T) {
 	srv := harness.StartBinary(t, shop)
 	harness.Publish(t, harness.Connect(t, srv, nats.UserInfo("a", "a"), nats.Name("evil\"}\n1")), "no\"body{x=\\\"1\\\"}", "1")

@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// streamStories are how streams lose messages, by the reason in the ledger. The stream is S and
-// takes "job".
+// streamStories are scenarios in which a stream loses messages, by the drop reason. The stream is S, with the subject
+// "job".
 var streamStories = map[string]struct {
 	stream  jetstream.StreamConfig
 	n       int64
@@ -58,7 +58,7 @@ func publish(ctx context.Context, js jetstream.JetStream, options ...jetstream.P
 	return nil
 }
 
-// refused turns the error that has to be into none.
+// refused returns nil for the expected error.
 func refused(err error) error {
 	if err == nil {
 		return fmt.Errorf("the stream has taken the message")
@@ -66,7 +66,7 @@ func refused(err error) error {
 	return nil
 }
 
-// Each reason of streams has its story.
+// Each drop reason of streams has a scenario.
 func TestStreamReasons(t *testing.T) {
 	for reason, s := range streamStories {
 		t.Run(reason, func(t *testing.T) {
@@ -92,8 +92,8 @@ func TestStreamReasons(t *testing.T) {
 	}
 }
 
-// A full stream gives up its oldest messages for new ones. Where a subject has so many that a new
-// one replaces the oldest of them, that is no loss.
+// A full stream discards its oldest messages for new ones. A message that is replaced because of the limit per subject
+// does not count as lost.
 func TestEviction(t *testing.T) {
 	for _, storage := range []string{"file", "memory"} {
 		srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
@@ -124,7 +124,7 @@ func TestEviction(t *testing.T) {
 	}
 }
 
-// A stream takes no more than may wait for it.
+// A stream refuses messages when its inbox is full.
 func TestTooManyRequests(t *testing.T) {
 	srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q, max_buffered_msgs: 5 }", t.TempDir()))
 	nc := harness.Connect(t, srv)

@@ -10,9 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Over routes, gateways and leafnodes, and between accounts, nothing counts as lost that has
-// arrived: requests of everybody find a service behind each server, and their answers the way
-// back.
+// A message that arrives is never counted as lost, across routes, gateways, leafnodes and accounts: every client's
+// requests reach a service on each server, and the responses return.
 func TestNothingIsLostBetweenServers(t *testing.T) {
 	const accounts = `accounts {
 		A { users: [{user: a, password: a}], exports: [{service: "ask.*"}, {stream: "news"}] }
@@ -47,7 +46,7 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 	for _, from := range clients {
 		for name := range servers {
 			harness.Until(t, "a request finds the service", func() bool {
-				_, err := from.Request("ask."+name, nil, patience)
+				_, err := from.Request("ask."+name, nil, waitTimeout)
 				return err == nil
 			})
 		}

@@ -32,8 +32,8 @@ func runChildren(t *testing.T) {
 	}
 }
 
-// A child process has copies of its parent's open files and sockets until it has loaded its
-// program. A server that stops in that moment still leaves its folder and ports to the next one.
+// A child process holds its parent's open files and sockets between fork and exec. A server that stops in that moment
+// still leaves its directory and ports to the next one.
 func TestRestartBesideChildProcesses(t *testing.T) {
 	streams, ports := test.DefaultTestOptions, test.DefaultTestOptions
 	streams.Port, streams.JetStream, streams.StoreDir = -1, true, t.TempDir()
@@ -42,7 +42,7 @@ func TestRestartBesideChildProcesses(t *testing.T) {
 	ports.LeafNode = server.LeafNodeOpts{Host: ports.Host, Port: freePort(t)}
 	ports.Websocket = server.WebsocketOpts{Host: ports.Host, Port: freePort(t), NoTLS: true}
 
-	for name, opts := range map[string]*server.Options{"folder": &streams, "ports": &ports} {
+	for name, opts := range map[string]*server.Options{"directory": &streams, "ports": &ports} {
 		t.Run(name, func(t *testing.T) {
 			if name == "ports" && runtime.GOOS != "linux" {
 				t.Skip("SKIPPED: only Linux can end a listener that another process has a copy of")

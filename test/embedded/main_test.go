@@ -1,5 +1,5 @@
-// Package embedded_test holds programs and tests that embed a server, written as those who
-// know the reference's Go packages write them.
+// Package embedded_test holds programs and tests that embed a server, written in the style of programs that use
+// nats-server's Go packages.
 package embedded_test
 
 import (

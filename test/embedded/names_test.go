@@ -124,7 +124,7 @@ var _ = server.Options{
 	AccountResolver: &server.MemAccResolver{}, TrustedOperators: []*jwt.OperatorClaims{}, DisableShortFirstPing: true, MaxPending: int64(0),
 }
 
-// The types that tools use for requests to servers and their answers.
+// The types that tools use for requests to servers and their responses.
 var (
 	_ = server.Varz{Connections: 0, InMsgs: 0, OutMsgs: 0, InBytes: 0, OutBytes: 0, SlowConsumers: 0, Mem: 0, CPU: 0}
 	_ = server.Connz{NumConns: 0, Conns: []*server.ConnInfo{{Cid: 0, Name: "", NumSubs: 0, InMsgs: 0, OutMsgs: 0, Subs: []string{}}}}

@@ -121,8 +121,8 @@ func TestTrustedOperators(t *testing.T) {
 	echoes(t, connect(t, late, me))
 }
 
-// What a file says of operators a program sees in its options, as claims. They count once:
-// the server starts and reloads with them.
+// A program sees the operators of a file in its options, as claims. They are not counted twice: the server starts and
+// reloads with them.
 func TestOperatorsOfAFile(t *testing.T) {
 	operator, _ := nkeys.CreateOperator()
 	id, err := operator.PublicKey()
@@ -157,8 +157,8 @@ func TestOperatorsOfAFile(t *testing.T) {
 	}
 }
 
-// A file is read over what a program has set, at a reload too, and a clone is changed
-// without changing what it was made of.
+// A file overrides the options that a program has set, also at a reload. Changing a clone leaves the original
+// unchanged.
 func TestOptionsFromFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "server.conf")
 	write := func(text string) {
@@ -332,7 +332,7 @@ func TestPagesWithoutNetwork(t *testing.T) {
 	}
 }
 
-// A program's own log gets what SetLogger was told, whatever the options say.
+// A program's own logger gets the levels passed to SetLogger, whatever the options say.
 func TestOwnLog(t *testing.T) {
 	for _, wanted := range []bool{true, false} {
 		log := new(testutil.Log)

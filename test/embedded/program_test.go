@@ -200,8 +200,7 @@ func TestStoppedServerLeavesSignals(t *testing.T) {
 	}
 }
 
-// A port that is taken ends a process whose log is the server's; others look
-// themselves. [E-5]
+// A port in use ends the process if it uses the server's own logger. Other programs check the error themselves. [E-5]
 func TestPortIsTaken(t *testing.T) {
 	for _, c := range []struct {
 		log    string

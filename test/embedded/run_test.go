@@ -96,7 +96,7 @@ func TestWaysToRun(t *testing.T) {
 	}
 }
 
-// The default server is where clients look that are told nothing.
+// The default server listens at the clients' default URL.
 func TestRunDefaultServer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:4222")
 	if err != nil {

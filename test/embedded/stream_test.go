@@ -46,12 +46,12 @@ func stored(t *testing.T, s *server.Server) int {
 	return int(info.State.Msgs)
 }
 
-// A server that is started again with the options of the one before has its port and its
-// streams, whichever way the test names their folder.
+// A server that is restarted with the previous one's options has its port and its streams, however the test names
+// their directory.
 func TestRestartWithStreams(t *testing.T) {
 	for name, again := range map[string]func(s *server.Server, opts server.Options) server.Options{
 		"same options": func(_ *server.Server, opts server.Options) server.Options { return opts },
-		"folder of the streams": func(s *server.Server, _ server.Options) server.Options {
+		"directory of the streams": func(s *server.Server, _ server.Options) server.Options {
 			opts := test.DefaultTestOptions
 			fmt.Sscanf(s.ClientURL(), "nats://127.0.0.1:%d", &opts.Port)
 			opts.JetStream, opts.StoreDir = true, s.JetStreamConfig().StoreDir
@@ -75,8 +75,8 @@ func TestRestartWithStreams(t *testing.T) {
 	}
 }
 
-// Without a store_dir the usual folder is used, or a new one while another server has
-// it. Each is found again. A new one without streams is removed. [E-3]
+// Without a store_dir the default directory is used, or a new one while another server holds it. Each is found again
+// after a restart. A new one without streams is removed. [E-3]
 func TestNoStoreDir(t *testing.T) {
 	temporary := t.TempDir()
 	t.Setenv("TMPDIR", temporary)
@@ -111,7 +111,7 @@ func TestNoStoreDir(t *testing.T) {
 		t.Error("the first server does not find its streams again")
 	}
 	if dirs, err := os.ReadDir(temporary); err != nil || len(dirs) != 2 {
-		t.Errorf("folders %v, %v", dirs, err)
+		t.Errorf("directories %v, %v", dirs, err)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestSwitchStreams(t *testing.T) {
 	}
 }
 
-// Accounts made in Go have streams once the running server was told so.
+// Accounts created in Go get JetStream once it is enabled for them on the running server.
 func TestAccountWithStreams(t *testing.T) {
 	shop, other := server.NewAccount("SHOP"), server.NewAccount("OTHER")
 	opts := test.DefaultTestOptions

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// JSON ten thousand deep costs neither stack nor time. What is right in spite of
-// that, under a key that nobody knows, may also be accepted. [P-8]
+// JSON nested ten thousand deep costs neither stack nor time. If it is valid and under an unknown key, it may be
+// accepted. [P-8]
 func TestDeepJSON(t *testing.T) {
 	const depth = 10_000
 	bad := []string{
@@ -66,7 +66,7 @@ func TestBadConnect(t *testing.T) {
 	})
 }
 
-// CONNECT that is JSON and asks for what there is not. [P-7]
+// CONNECT that is valid JSON but asks for something unsupported. [P-7]
 func TestConnectThatCannotBe(t *testing.T) {
 	cases := []struct{ doc, err, reason string }{
 		{`{"protocol":2}`, "invalid client protocol", "Bad Client Protocol Version"},

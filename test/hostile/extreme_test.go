@@ -207,14 +207,14 @@ func (x *extremes) publishHeaders() {
 	}
 }
 
-// apiCall is how a call of the API is tried. Without fields it is sent with bodies that fit no call.
+// apiCall describes how an API request is tried. Without fields it is sent with bodies that fit no request.
 type apiCall struct {
 	subject string
 	valid   object
 	fields  []field
 }
 
-// apiCalls sends the calls that create nothing. It fails for a call that it does not know.
+// apiCalls sends the requests that create nothing. It fails for a request that it does not know.
 func (x *extremes) apiCalls() {
 	list, step, peer := fieldsOf[api.ListRequest](), fieldsOf[api.StepDownRequest](), fieldsOf[api.PeerRequest]()
 	nowhere := object{"placement": object{"preferred": "nobody"}}
@@ -337,7 +337,7 @@ func asJSON(body any) []byte {
 	return text
 }
 
-// The largest limit means all. An offset beside it ended the process.
+// The largest limit means all. Adding an offset to it must not overflow.
 func TestPagingWithLargestLimit(t *testing.T) {
 	t.Parallel()
 	srv := startStreamServers(t, 1)[0]

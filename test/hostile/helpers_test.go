@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// hello makes a well-behaved start, under a name that /connz can be asked for.
+// hello completes a valid handshake, under a name that can be looked up in /connz.
 func hello(name string) string {
 	return fmt.Sprintf(`CONNECT {"verbose":false,"pedantic":false,"headers":true,"name":%q}`+"\r\n", name)
 }
@@ -50,7 +50,7 @@ func closedFor(t *testing.T, srv harness.Server, w *harness.Wire, reason string)
 	}
 }
 
-// witness is a pair of clients that must not notice anything.
+// witness is a pair of clients that must be unaffected.
 type witness struct {
 	from, to *nats.Conn
 	sub      *nats.Subscription

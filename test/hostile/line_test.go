@@ -68,7 +68,7 @@ func TestNoOperation(t *testing.T) {
 	})
 }
 
-// An -ERR of a client ends it without an answer.
+// An -ERR of a client ends it without a response.
 func TestErrFromClient(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)

@@ -27,7 +27,7 @@ type hub struct {
 	quiet   uint32 // subscriptions when no stranger is there
 }
 
-const linkPatience = 20 * time.Second
+const linkTimeout = 20 * time.Second
 
 func newHub(t testing.TB) *hub {
 	t.Helper()
@@ -50,8 +50,7 @@ func newHub(t testing.TB) *hub {
 	return h
 }
 
-// wrong is what a stranger says on a link's port, one line or message each; the
-// placeholders of a script are filled in by speech.
+// wrong is the invalid input for a link's port, one line or message each. speech fills in the placeholders.
 var wrong = []string{
 	"INFO {\"server_id\":\"%ID\",\"server_name\":\"%ID\",\"version\":\"2.15.2\",\"proto\":3,\"host\":\"127.0.0.1\",\"port\":1,\"headers\":true,\"cluster\":\"C\",\"lnoc\":true,\"lnocu\":true,\"route_pool_size\":3}\r\n",
 	"INFO {\"server_id\":\"%ID\",\"server_name\":\"%ID\",\"gateway\":\"OTHER\",\"gateway_urls\":[\"127.0.0.1:1\"],\"gateway_iom\":true,\"headers\":true}\r\n",
@@ -76,27 +75,27 @@ var wrong = []string{
 	"SUB a 1\r\n", "UNSUB 1\r\n", "PUB a 2\r\nhi\r\n", "\r\n", "\x00\xff\xfe\r\n", "\xff\x06\x00\x00S2sTwO", "\x16\x03\x01\x02\x00\x01", "GET / HTTP/1.1\r\n\r\n",
 }
 
-// openings are how servers properly begin.
+// openings are valid handshakes.
 var openings = map[string][]string{"route": {wrong[12], wrong[0]}, "gateway": {wrong[13], wrong[1]}, "leafnode": {wrong[14]}}
 
 // forged is a message that claims to have come a long way, and to be traced.
 const forged = "NATS/1.0\r\nNats-Trace-Dest: t\r\nNats-Trace-Hop: 1.2.3.4.5.6.7.8.9\r\nNats-Trace-Origin-Account: A\r\nTraceparent: 00-1-1-01\r\n\r\n"
 
-// speech fills in what a line leaves open.
+// speech fills in the placeholders of a line.
 func speech(line, id string) string {
 	hop := fmt.Sprintf("%d %d\r\n%s", len(forged), len(forged), forged)
 	return strings.NewReplacer("%ID", id, "%HOP", hop).Replace(line)
 }
 
-// hear lets a stranger speak on a port, and checks that it is forgotten and that
-// others are served meanwhile and afterwards.
+// hear sends a stranger's input to a port, and checks that the server keeps nothing of it and serves others meanwhile
+// and afterwards.
 func (h *hub) hear(t *testing.T, addr string, said []byte) {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := nc.SetDeadline(time.Now().Add(linkPatience)); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(linkTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	heard := make(chan struct{})
@@ -126,13 +125,12 @@ func (h *hub) serves(t *testing.T, said []byte) {
 	if err := h.witness.Publish("witness", []byte(want)); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := h.sub.NextMsg(linkPatience); err != nil || string(m.Data) != want {
+	if m, err := h.sub.NextMsg(linkTimeout); err != nil || string(m.Data) != want {
 		t.Fatalf("after %q the witness got %v, %v", said, m, err)
 	}
 }
 
-// Every order, repetition and truncation of what servers say to each other is
-// survived, and nothing is kept of it.
+// The server survives every order, repetition and truncation of link operations, and keeps no state from them.
 func TestLinksInAnyOrder(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -162,8 +160,7 @@ func TestLinksInAnyOrder(t *testing.T) {
 	}
 }
 
-// A stranger that begins and then says nothing more is not kept, whatever it
-// began with.
+// A connection that falls silent after any opening is closed.
 func TestLinksThatFallSilent(t *testing.T) {
 	h := newHub(t)
 	for protocol, says := range map[string][]string{"route": {"", wrong[12]}, "gateway": {"", wrong[13]}, "leafnode": {""}} {
@@ -174,7 +171,7 @@ func TestLinksThatFallSilent(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer func() { _ = nc.Close() }()
-				if err := nc.SetDeadline(time.Now().Add(linkPatience)); err != nil {
+				if err := nc.SetDeadline(time.Now().Add(linkTimeout)); err != nil {
 					t.Fatal(err)
 				}
 				if _, err := io.WriteString(nc, speech(said, "NSILENT")); err != nil {
@@ -189,8 +186,7 @@ func TestLinksThatFallSilent(t *testing.T) {
 	h.serves(t, nil)
 }
 
-// A leafnode that wants everything and reads nothing is let go; those who
-// publish are not held up by it for good.
+// A leafnode that subscribes to everything and reads nothing is closed, and does not block publishers indefinitely.
 func TestLinkThatStopsReading(t *testing.T) {
 	h := newHub(t)
 	nc, err := net.Dial("tcp", h.addrs["leafnode"])

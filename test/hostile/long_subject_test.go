@@ -47,7 +47,7 @@ func TestLongSubjectsAreRefused(t *testing.T) {
 	if got := a.ask("t."+long[:3000], "doubled"); got != "subject is too long" {
 		t.Errorf("a subject that the transform doubles: %q", got)
 	}
-	m, err := a.nc.RequestMsg(&nats.Msg{Subject: "t.a", Header: nats.Header{"Nats-Schedule": {"@every 1h"}, "Nats-Schedule-Target": {"t." + long}}}, linkPatience)
+	m, err := a.nc.RequestMsg(&nats.Msg{Subject: "t.a", Header: nats.Header{"Nats-Schedule": {"@every 1h"}, "Nats-Schedule-Target": {"t." + long}}}, linkTimeout)
 	if err != nil || !strings.Contains(string(m.Data), "target is invalid") {
 		t.Errorf("a long schedule target: %v, %v", m, err)
 	}

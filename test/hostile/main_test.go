@@ -1,7 +1,6 @@
-// Package hostile_test sends servers what no client should: absurd numbers,
-// lines without end, deep JSON, control characters, silence, haste. Each time
-// the answer is a clear -ERR or an end with its reason in /connz, other clients
-// do not notice, and memory stays bounded.
+// Package hostile_test sends servers what no client should: absurd numbers, endless lines, deep JSON, control
+// characters, silence and floods. Each time the result is a clear -ERR or a close with its reason in /connz, other
+// clients are unaffected, and memory stays bounded.
 package hostile_test
 
 import (

@@ -29,8 +29,8 @@ func TestSilence(t *testing.T) {
 	})
 }
 
-// A client that sends one byte at a time is slow, not wrong. Each byte is a
-// packet of its own; that each has arrived shows when the next answer comes.
+// A client that sends one byte at a time is slow, but valid. Each byte is a separate packet; the next response shows
+// that all have arrived.
 func TestOneByteAtATime(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
@@ -60,8 +60,8 @@ func TestOneBadByteAtATime(t *testing.T) {
 	})
 }
 
-// Five thousand connections come and go: some politely, some at once, some in
-// the middle of a word. None of them stays. [P-29]
+// Five thousand connections open and close: some cleanly, some at once, some in the middle of an operation. None is
+// leaked. [P-29]
 func TestFiveThousandReconnects(t *testing.T) {
 	const n = 5000
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
@@ -106,8 +106,7 @@ func TestFiveThousandReconnects(t *testing.T) {
 	})
 }
 
-// A hundred readers stop, others go on reading what the same publisher sends.
-// [P-24]
+// A hundred readers stop, others continue reading what the same publisher sends. [P-24]
 func TestReadersThatStop(t *testing.T) {
 	const config = "max_pending: 512KB\nmax_payload: 64KB"
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
@@ -147,7 +146,7 @@ func TestReadersThatStop(t *testing.T) {
 	})
 }
 
-// A publisher that never reads its own answers is stopped by them.
+// A publisher that never reads is closed when its own responses pile up.
 func TestWriterThatNeverReads(t *testing.T) {
 	const config = "max_pending: 256KB\nmax_payload: 64KB\nwrite_deadline: \"1s\""
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {

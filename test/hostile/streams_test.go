@@ -114,7 +114,7 @@ func (a *asker) send(subject string, body any) {
 	}
 }
 
-// try returns the error in the answer to a request, "" for none.
+// try returns the error in the response to a request, "" for none.
 func (a *asker) try(subject string, body any, timeout time.Duration) (failure string, answered bool) {
 	a.t.Helper()
 	a.last++
@@ -144,7 +144,7 @@ func (a *asker) try(subject string, body any, timeout time.Duration) (failure st
 // ask is like try for a request that must be answered.
 func (a *asker) ask(subject string, body any) (failure string) {
 	a.t.Helper()
-	failure, answered := a.try(subject, body, linkPatience)
+	failure, answered := a.try(subject, body, linkTimeout)
 	if !answered {
 		a.t.Fatalf("%s is not answered, after %s", subject, a.about)
 	}
@@ -157,7 +157,7 @@ func (a *asker) ask(subject string, body any) (failure string) {
 // await repeats a request until it is answered: one may be lost while a leader changes.
 func (a *asker) await(subject string, body any) {
 	a.t.Helper()
-	harness.Until(a.t, "an answer to "+subject+", after "+a.about, func() bool {
+	harness.Until(a.t, "a response to "+subject+", after "+a.about, func() bool {
 		_, answered := a.try(subject, body, 2*time.Second)
 		return answered
 	})

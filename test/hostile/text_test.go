@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Names, subjects and queues are shown in -ERR, in monitoring and in logs. Whatever is
-// in them, they do not break a line, JSON or the log.
+// Names, subjects and queues appear in -ERR, in monitoring and in logs. Whatever they contain, they break no line,
+// JSON or log.
 var nasty = []string{
 	"a\x00b", "a\x01b", "a\x7fb", "a\x1b[31mb", "a\"b", `a\b`, "a'b", "a</script>b", "a\xff\xfeb", "a\u2028b", "a\u202eb", "a\u0085b", "a%sb%d", "a\vb\fb",
 }
@@ -40,9 +40,8 @@ func TestNastySubjects(t *testing.T) {
 	})
 }
 
-// sameText compares an -ERR with what the reference says, that is the subject as
-// it came. A server may replace what cannot be printed, but the text stays one
-// line and its printable part.
+// sameText compares an -ERR with nats-server's, which quotes the subject unchanged. A server may replace what cannot
+// be printed, but the text stays one line and its printable part.
 func sameText(got, want string) bool {
 	clean := func(s string) string {
 		return strings.Map(func(r rune) rune {
@@ -55,8 +54,7 @@ func sameText(got, want string) bool {
 	return got == want || strings.HasPrefix(got, "-ERR '") && strings.Contains(clean(got), clean(want)[:24])
 }
 
-// A bare CR or LF ends a line and nothing more; what stands behind it is the
-// next operation, for this client alone. [P-1]
+// A bare CR or LF only ends a line. What follows is the next operation of the same client. [P-1]
 func TestLineEndsInSubjects(t *testing.T) {
 	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
@@ -106,7 +104,7 @@ func TestNastyTextInMonitoring(t *testing.T) {
 	})
 }
 
-// A log line is one line: what clients say cannot forge another.
+// Client input cannot break a log line or forge another.
 func TestNastyTextInLog(t *testing.T) {
 	const config = "debug: true\ntrace: true\nauthorization { user: a, password: pw }"
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {

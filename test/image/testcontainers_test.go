@@ -19,8 +19,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// Where /.dockerenv exists testcontainers-go looks for published ports at the default
-	// gateway. The engine of this test is always on this machine.
+	// Where /.dockerenv exists testcontainers-go looks for published ports at the default gateway. The engine of this
+	// test is always on this host.
 	os.Setenv("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1")
 	os.Setenv("TESTCONTAINERS_RYUK_DISABLED", "true") // its helper would have to be downloaded
 	os.Exit(m.Run())

@@ -16,8 +16,8 @@ func hubOf(t *testing.T, release string) (p *pair) {
 	return p
 }
 
-// A copy that was away until a marker had expired tells what that has purged, and keeps it.
-// [J-94] [J-97]
+// A mirror or source that was away until a marker had expired reports what the marker has purged, and keeps those
+// messages. [J-94] [J-97]
 func TestPurgedWhileHubWasAway(t *testing.T) {
 	t.Parallel()
 	p := hubOf(t, harness.CurrentNATS)
@@ -33,7 +33,7 @@ func TestPurgedWhileHubWasAway(t *testing.T) {
 			return p.hub.ask("INFO.MIRROR", "").State.Messages == n && p.hub.ask("INFO.COPY", "").State.Messages == n
 		}
 	}
-	p.until("both are copied", have(2))
+	p.until("both are sourced", have(2))
 	p.hub.server.Stop(t)
 	marker := &nats.Msg{Subject: "a.password", Header: nats.Header{"KV-Operation": {"PURGE"}, "Nats-Rollup": {"sub"}, "Nats-TTL": {"1s"}}}
 	if _, err := p.edge.nc.RequestMsg(marker, nats.DefaultTimeout*10); err != nil {
@@ -41,16 +41,16 @@ func TestPurgedWhileHubWasAway(t *testing.T) {
 	}
 	p.until("the marker has expired", func() bool { return p.edge.ask("INFO.FROM", "").State.Messages == 1 })
 	p.hub.start()
-	p.until("both copies tell of it", func() bool {
+	p.until("the mirror and the source report it", func() bool {
 		return strings.Count(p.hub.server.Log(), `subjects that only this stream has: 1, such as "a.password"`) == 2
 	})
 	if !have(2)() {
-		t.Error("a copy has removed something")
+		t.Error("the mirror or the source has removed something")
 	}
 }
 
-// A queue is not kept for a copy that was deleted while the queue could not be reached. [J-93]
-func TestCopyDeletedWhileEdgeWasAway(t *testing.T) {
+// A queue retains nothing for a mirror or sourcing stream that was deleted while the queue was unreachable. [J-93]
+func TestSourcingStreamDeletedWhileEdgeWasAway(t *testing.T) {
 	t.Parallel()
 	p := hubOf(t, harness.CurrentNATS)
 	p.edge.ask("CREATE.FROM", `{"name":"FROM","subjects":["a"],"retention":"interest"}`)

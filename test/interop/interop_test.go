@@ -94,7 +94,7 @@ func (s *side) connect(t *testing.T) {
 	s.client = harness.Connect(t, s.srv, nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond), nats.ReconnectJitter(0, 0))
 }
 
-// exchange has each side hear and answer the other.
+// exchange checks that each side receives the other's messages and responds to its requests.
 func exchange(t *testing.T, a, b *side, when string) {
 	t.Helper()
 	known(t, a.client, b.client) // gateways are one connection each way
@@ -117,13 +117,13 @@ func exchange(t *testing.T, a, b *side, when string) {
 // leafnode connects, so a client of it subscribes to another probe now and then.
 func known(t *testing.T, from, to *nats.Conn) {
 	t.Helper()
-	const patience = 100 // publications
+	const maxProbes = 100 // publications
 	forgetful := strings.HasPrefix(to.ConnectedServerVersion(), harness.OldNATS+".")
 	probe := nats.NewInbox()
 	sub := harness.Subscribe(t, to, probe)
 	tries := 0
 	harness.Until(t, "a probe crosses", func() bool {
-		if tries++; forgetful && tries%patience == 0 {
+		if tries++; forgetful && tries%maxProbes == 0 {
 			unsubscribe(t, sub)
 			probe = nats.NewInbox()
 			sub = harness.Subscribe(t, to, probe)
@@ -237,7 +237,7 @@ func requests(t *testing.T, from, to *nats.Conn) {
 		m.Header.Set("Say", "hello")
 		got, err := fresh.RequestMsg(m, 10*time.Second)
 		if err != nil || string(got.Data) != "question" || got.Header.Get("Heard") != "hello" {
-			t.Fatalf("the answer of group %q from %s is %v, %v", group, to.ConnectedServerName(), got, err)
+			t.Fatalf("the response of group %q from %s is %v, %v", group, to.ConnectedServerName(), got, err)
 		}
 		fresh.Close()
 		unsubscribe(t, sub)

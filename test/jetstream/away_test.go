@@ -41,7 +41,7 @@ func TestRestoreWhileOneIsAway(t *testing.T) {
 	harness.Until(t, "the third replica has all messages", func() bool { return s.readJsz(2).Messages == fillCount })
 }
 
-// Two of three servers are lost. The log of the third names the ways out for the meta group and for each stream.
+// Two of three servers are lost. The log of the third explains how to recover the meta group and each stream.
 func TestLogNamesTheWayOut(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

@@ -40,7 +40,7 @@ func TestBackupAndRestore(t *testing.T) {
 	})
 }
 
-// archived is what a restore begins with.
+// archived is the body of a restore request.
 type archived struct {
 	Config json.RawMessage `json:"config"`
 	State  json.RawMessage `json:"state"`

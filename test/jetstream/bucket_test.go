@@ -44,8 +44,7 @@ func TestBuckets(t *testing.T) {
 	})
 }
 
-// Keys are listed and watched by filters, from a revision on, and deleted only if
-// nobody has changed them.
+// Keys are listed and watched by filter and from a revision, and a conditional delete fails if the key has changed.
 func TestKeys(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)
@@ -93,8 +92,8 @@ func TestKeys(t *testing.T) {
 	})
 }
 
-// Object stores are found, changed and listed; objects are files and bytes, with
-// names that can change, and links to other stores.
+// Object stores can be looked up, updated and listed. Objects are put as files or bytes, can be renamed, and can link
+// to other stores.
 func TestObjects(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

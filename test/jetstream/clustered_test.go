@@ -518,8 +518,8 @@ func TestCreatedIsUsableAtOnce(t *testing.T) {
 	}
 }
 
-// A stream that is deleted and made again at once is placed again: it avoids a server that has become the busiest one
-// meanwhile.
+// A stream that is deleted and immediately recreated gets a new placement: it avoids a server that has become the
+// busiest one meanwhile.
 func TestRecreatedStreamIsPlacedAgain(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0, "server_tags: [$server_name]")

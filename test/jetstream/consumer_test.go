@@ -157,7 +157,7 @@ func TestRemovedMessagesAreNotAckPending(t *testing.T) {
 	}
 }
 
-// Several filters are one stream of messages in order, each once.
+// Several filters yield one ordered sequence of messages, without duplicates.
 func TestFilters(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		s, _ := filled(t, srv, 30)
@@ -197,7 +197,7 @@ func TestOrderedConsumerSurvives(t *testing.T) {
 	})
 }
 
-// Consumers are made once, changed, paused, listed and deleted.
+// Consumers are created idempotently, updated, paused, listed and deleted.
 func TestConsumerLife(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		s, js := filled(t, srv, 3)

@@ -22,8 +22,8 @@ func (s *jsCluster) readJsz(i int) *api.Jsz {
 	return page
 }
 
-// A former standby holds its streams back while it waits for the server that it stood by for. It is not healthy
-// meanwhile, although the meta group has a leader. [JC-102]
+// A former standby holds its streams back while it waits for the server that was active. It is not healthy meanwhile,
+// although the meta group has a leader. [JC-102]
 func TestServerThatHoldsItsStreamsIsNotHealthy(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
@@ -35,8 +35,8 @@ func TestServerThatHoldsItsStreamsIsNotHealthy(t *testing.T) {
 	s.awaitHealth(2, "?js-server-only=1", http.StatusOK, "ok")
 }
 
-// A server comes back with an empty disk. It is the same peer, no direct get finds less than there is, and it has its
-// replica by the time that /healthz says 200. [JC-6] [JC-91] [JC-96]
+// A server returns with an empty disk. It is the same peer, no direct get returns stale data, and it has its replica
+// by the time that /healthz returns 200. [JC-6] [JC-91] [JC-96]
 func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsReplica(t *testing.T) {
 	t.Parallel()
 	const messages = 5

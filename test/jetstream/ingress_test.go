@@ -111,8 +111,8 @@ func TestFrozenStreamReleasesItsPublisher(t *testing.T) {
 	}
 }
 
-// A message for a stream without a leader gets "no responders", and is counted and traced as what it
-// is, also on a server without a replica.
+// A message for a stream without a leader gets "no responders", and is counted and traced with that reason, also on a
+// server without a replica.
 func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 	t.Parallel()
 	c := startProcesses(t, 4, "")

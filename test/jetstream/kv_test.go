@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A bucket keeps the last values of keys and some before them.
+// A bucket keeps the latest value of each key, and some history.
 func TestKeyValue(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

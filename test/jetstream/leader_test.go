@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// health asks /healthz and returns the status, and what it says in detail.
+// health returns the status and the detailed body of /healthz.
 func health(t *testing.T, s *server.Server, query string) (code int, text string) {
 	t.Helper()
 	resp := must[*http.Response](t)(http.Get("http://" + s.MonitorAddr().String() + "/healthz?details=true" + query))
@@ -27,8 +27,8 @@ func health(t *testing.T, s *server.Server, query string) (code int, text string
 	return resp.StatusCode, fmt.Sprint(h.Errors, h.Notices)
 }
 
-// Two servers that have served streams without knowing of each other: when a third one connects
-// them, they become one system, and each has the streams of both.
+// Two servers have served streams independently. When a third connects them, they become one system, and each reaches
+// the streams of both.
 func TestSystemsMeet(t *testing.T) {
 	t.Parallel()
 	config := func() string { return withStreams(t) + harness.Cluster{}.String() }

@@ -110,7 +110,7 @@ func (p *publishers) awaitMore() {
 	harness.Until(p.t, "more is acknowledged", func() bool { return p.acked.Load() > n+100 })
 }
 
-// checkStored ends the publishers. The stream has to have taken what was acknowledged, and no more.
+// checkStored stops the publishers. The stream must have exactly the acknowledged messages.
 func (p *publishers) checkStored(server int) {
 	p.t.Helper()
 	p.stopPublishing()

@@ -66,7 +66,7 @@ func TestLegacyManager(t *testing.T) {
 	})
 }
 
-// The legacy API: what publishers expect, and publishing without waiting.
+// The legacy API: publish expectations and asynchronous publishing.
 func TestLegacyPublish(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		errs := make(chan error, 1)
@@ -97,7 +97,7 @@ func TestLegacyPublish(t *testing.T) {
 	})
 }
 
-// The legacy API: every way to subscribe, and what can be asked for with it.
+// The legacy API: every kind of subscription, with its options.
 func TestLegacySubscribe(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		const n = 6
@@ -151,7 +151,7 @@ func TestLegacySubscribe(t *testing.T) {
 	})
 }
 
-// The legacy API: pulls by one message, by a batch, with limits, and of a consumer that is there.
+// The legacy API: pulls of one message, of a batch, with limits, and from an existing consumer.
 func TestLegacyPull(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		js := legacy(t, srv, 6)

@@ -154,8 +154,7 @@ func TestPushConsumers(t *testing.T) {
 	})
 }
 
-// Pulls have limits by bytes, by a context and by what waits; an iterator that is
-// drained returns what it has.
+// Pulls are limited by bytes, by a context and by max_waiting. A drained iterator returns the messages that it has.
 func TestPullOptions(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		s, js := filled(t, srv, 20)
@@ -261,8 +260,7 @@ func TestAsyncOptions(t *testing.T) {
 	})
 }
 
-// Messages can be published later, again and again, and from the last one of
-// another subject.
+// Messages can be scheduled once, repeatedly, or from the last message of another subject.
 func TestSchedules(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

@@ -102,7 +102,7 @@ func checksums(t *testing.T, dir string) map[string]string {
 	sums := make(map[string]string)
 	check(t, filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			sums[name] = "folder"
+			sums[name] = "directory"
 			return err
 		}
 		b, err := os.ReadFile(name)

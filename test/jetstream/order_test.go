@@ -43,8 +43,8 @@ func (k *talk) hear(t *testing.T, lines ...string) {
 	k.said = 0
 }
 
-// inShort returns the status of a message, the type of an API's answer and its error,
-// the sequence that a publish got, or else the payload.
+// inShort summarizes a message: its status, the type and error of an API response, the sequence of a publish, or else
+// the payload.
 func inShort(m *nats.Msg) string {
 	if status := m.Header.Get("Status"); status != "" {
 		return strings.TrimSpace(status + " " + m.Header.Get("Description"))

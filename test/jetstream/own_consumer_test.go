@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A flow_control consumer that a user makes without "sourcing" is the worker of a queue: a job leaves
-// when the source has stored it, and no second worker may have it. [J-106]
+// A flow_control consumer that a user creates without "sourcing" is the queue's worker: a job is removed when the
+// source has stored it, and no second worker is allowed. [J-106]
 func TestOwnSourceConsumerOnWorkQueue(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

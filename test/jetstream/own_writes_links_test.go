@@ -61,7 +61,8 @@ func TestOwnWritesFromAfar(t *testing.T) {
 	}
 }
 
-// A mirror that answers for its origin does not miss a write. Under its own name it may. [JC-83] [J-94]
+// A mirror that serves direct gets for its origin never misses the connection's write. Under its own name it may.
+// [JC-83] [J-94]
 func TestOwnWritesAndMirrors(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
@@ -89,7 +90,7 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 	sendGets(t, nc, "$JS.API.DIRECT.GET.M.$KV.B.k", "").expect("old")
 }
 
-// Past the number of streams that a connection remembers, the leaders say what it must see. [JC-83]
+// When a connection has written to more streams than it tracks, the leaders decide what it must see. [JC-83]
 func TestOwnWritesToVeryManyStreams(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)

@@ -8,8 +8,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A rate limit lets the largest message pass at once, and spaces what follows.
-// [J-46]
+// A rate limit lets the largest message pass at once, and paces those that follow. [J-46]
 func TestRateLimit(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)

@@ -13,7 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The info of a stream with mirrors names it and them, those in the caller's cluster first. [JC-16]
+// The info of a mirrored stream lists the stream and its mirrors as alternates, those in the requester's cluster
+// first. [JC-16]
 func TestAlternates(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 1)
@@ -121,8 +122,8 @@ func TestMemoryReplicasCountAsMemory(t *testing.T) {
 	awaitSame()
 }
 
-// An acknowledgement from before a reset is confirmed if its message is gone. One whose message is still to
-// come again is not. [J-43]
+// An acknowledgement from before a reset is confirmed if its message is gone, but not if the message is still to be
+// redelivered. [J-43]
 func TestLateAckOfAMessageThatIsGone(t *testing.T) {
 	t.Parallel()
 	ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)))

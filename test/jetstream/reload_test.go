@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A reload turns streams on and off under living connections; what was stored is
-// there again. [C-18: jetstream enabled]
+// A reload turns JetStream on and off while clients stay connected, and the stored streams come back.
+// [C-18: jetstream enabled]
 func TestReloadSwitchesStreams(t *testing.T) {
 	on := fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())
 	srv := harness.StartEmbedded(t, "")
@@ -67,7 +67,7 @@ func TestReloadNeedsTheStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := harness.Run(t, opts)
-	write("server.conf", fmt.Sprintf("listen: \"127.0.0.1:-1\"\nmax_payload: 7\njetstream { store_dir: %q }\n", write("no folder", "")))
+	write("server.conf", fmt.Sprintf("listen: \"127.0.0.1:-1\"\nmax_payload: 7\njetstream { store_dir: %q }\n", write("no directory", "")))
 	if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "store_dir") {
 		t.Errorf("reload: %v", err)
 	}

@@ -19,8 +19,8 @@ func askToRemove(t *testing.T, nc *nats.Conn, subject string, server int) jetstr
 	return answer.Error.ErrorCode
 }
 
-// Each server that had a stream at first is taken off it in turn, also the only one of a stream with one replica. The
-// stream has all its messages after each. [JC-35] [JC-36]
+// Each original peer of a stream is removed in turn, also the only one of an R1 stream. The stream has all its
+// messages after each removal. [JC-35] [JC-36]
 func TestRemovedReplicasLeaveTheStreamWhole(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 4, 0)

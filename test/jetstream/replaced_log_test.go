@@ -18,9 +18,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A nats-server acknowledges what is in the logs of a stream's replicas, and writes the stream's blocks later. Here
-// all three are killed in the middle of such a write: the midges in their place have the same messages under the same
-// sequences, and nothing that was removed or refused.
+// A nats-server acknowledges a message once it is in the Raft logs of the replicas, and writes the stream's blocks
+// later. Here all three servers are killed during such a write. The midge servers that replace them have the same
+// messages under the same sequences, and nothing that was removed or refused.
 func TestReplacedClusterHasWhatWasOnlyLogged(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		c := newReplacedCluster(t)
@@ -97,7 +97,7 @@ func (c *replacedCluster) fillLogs(js jetstream.JetStream) {
 	}
 }
 
-// cutBlocks leaves of each stream in a server's directory the first message, the beginning of the second, and no
+// cutBlocks truncates each stream in a server's directory to the first message and part of the second, and removes the
 // index.
 func cutBlocks(t *testing.T, dir string) {
 	t.Helper()
@@ -111,8 +111,8 @@ func cutBlocks(t *testing.T, dir string) {
 	}
 }
 
-// A stream does not begin with a replica that has a damaged message if another replica is sound. Where all are
-// damaged, those that are not chosen stay: they have what the chosen one lacks.
+// A stream is not bootstrapped from a replica with a damaged message if another replica is sound. If all are damaged,
+// those that were not chosen are kept: they have what the chosen one lacks.
 func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 	t.Parallel()
 	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none

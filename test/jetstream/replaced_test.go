@@ -124,7 +124,7 @@ func (l *ledger) end() {
 	l.work.Wait()
 }
 
-// check compares a stream with what its publishers were told.
+// check compares a stream with the acknowledgements of its publishers.
 func (l *ledger) check(t *testing.T, js jetstream.JetStream, name string) {
 	t.Helper()
 	s := must[jetstream.Stream](t)(js.Stream(t.Context(), name))
@@ -220,9 +220,9 @@ func (c *replacedCluster) hasDone(js jetstream.JetStream, name string, count uin
 	}
 }
 
-// Three nats-servers are killed one after the other while clients publish, and midges started in their place, all at
-// once: the streams have their replicas again, and everything that was acknowledged is in them. One that was deleted
-// when the first server was gone already does not come back.
+// Three nats-servers are killed one after the other while clients publish, and then replaced by midge all at once. The
+// streams have their replicas again, with every acknowledged message. A stream that was deleted after the first server
+// was killed does not come back.
 func TestReplacedCluster(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		c := newReplacedCluster(t)

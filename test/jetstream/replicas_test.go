@@ -56,8 +56,8 @@ func (s *jsCluster) stop(i int) {
 	s.servers[i].Stop(s.t)
 }
 
-// A stream with three replicas takes messages from clients on every server, and continues when the server that leads
-// it ends: everything that was acknowledged is there, for its consumers too. [JC-10] [JC-43] [JC-44]
+// An R3 stream accepts messages from clients on every server, and stays available when its leader stops: every
+// acknowledged message is there, also for its consumers. [JC-10] [JC-43] [JC-44]
 func TestStreamWithThreeReplicas(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Tools learn of streams from the pages, from the system account's services and
-// from the statistics that servers send by themselves. [J-57] [M-11]
+// Tools learn of streams from the monitoring pages, the system account's services and the servers' periodic
+// statistics. [J-57] [M-11]
 func TestReports(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q, limits { max_ack_pending: 77 } }", t.TempDir())+`

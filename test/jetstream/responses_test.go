@@ -28,7 +28,7 @@ func TestStepDownOfOneReplicaDoesNothing(t *testing.T) {
 	s.expectCode(s.conns[0], "CONSUMER.LEADER.STEPDOWN.THREE.NONE", nobody, 10014)
 }
 
-// In a cluster an unknown stream has an empty list of consumers, but no names. [JC-21]
+// In a cluster, CONSUMER.LIST of an unknown stream returns an empty list, while CONSUMER.NAMES fails. [JC-21]
 func TestConsumersOfAnUnknownStream(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 2, 0)
@@ -43,7 +43,7 @@ func TestConsumersOfAnUnknownStream(t *testing.T) {
 	}
 }
 
-// Consumer info takes no body, and says so before it looks for the consumer. [jetstream-api.md 1]
+// Consumer info refuses a request body before it looks up the consumer. [jetstream-api.md 1]
 func TestConsumerInfoWithABody(t *testing.T) {
 	t.Parallel()
 	nc := harness.Connect(t, harness.StartEmbedded(t, withStreams(t)))

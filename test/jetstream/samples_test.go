@@ -77,8 +77,8 @@ func (s *sample) config(dir string) string {
 	return fmt.Sprintf("jetstream { %s }\naccounts {\n%s}", streams, accounts)
 }
 
-// compare asks a server for everything that the sample's server had. More messages are no
-// fault: some servers have lost what is in their files.
+// compare checks that a server has everything that the sample's server reported. Extra messages are allowed: some
+// releases lose messages that are still in their files.
 func (s *sample) compare(t *testing.T, srv harness.Server) {
 	t.Helper()
 	for account, streams := range s.Accounts {

@@ -131,8 +131,8 @@ func (s *jsCluster) takeNext(stream, consumer string, seq uint64) {
 	}
 }
 
-// A consumer with mem_storage keeps its place while its stream gets replicas, changes its leader and goes back to one
-// replica. Another one, which asked for three replicas, has that number lowered. [JC-33] [JC-52]
+// A consumer with mem_storage keeps its position while its stream is scaled up, changes its leader and is scaled down
+// to one replica. Another one, which asked for three replicas, has that number lowered. [JC-33] [JC-52]
 func TestConsumersFollowTheirStream(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
@@ -174,8 +174,8 @@ func TestConsumersFollowTheirStream(t *testing.T) {
 	}
 }
 
-// A stream in memory with one replica gets two more. It keeps its messages, the ids of those that are gone too, and
-// its consumer. [JC-32]
+// An R1 memory stream is scaled up to R3. It keeps its messages, the IDs of removed ones too, and its consumer.
+// [JC-32]
 func TestStreamInMemoryGrows(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)

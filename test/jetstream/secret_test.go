@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// readable names the files below a directory that hold a text.
+// readable returns the files below a directory that contain a text.
 func readable(t *testing.T, dir, text string) (files []string) {
 	t.Helper()
 	check(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

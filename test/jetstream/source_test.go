@@ -146,8 +146,7 @@ func TestSourcingBetweenAccounts(t *testing.T) {
 	awaitSourced(ctx, t, sourced, "news", n)
 }
 
-// A mirror that begins late has the sequences of its origin from the first
-// moment. [J-92]
+// A mirror that starts late uses the sequences of its origin from the first message. [J-92]
 func TestMirrorBeginsLate(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		k := newTalk(t, srv)

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A stream is made, found, changed and deleted, and keeps what is published.
+// A stream is created, looked up, updated and deleted, and stores what is published.
 func TestStreamLife(t *testing.T) {
 	everywhere(t, func(t *testing.T, srv harness.Server) {
 		ctx, js := open(t, srv)

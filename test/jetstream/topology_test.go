@@ -90,7 +90,7 @@ func client(t *testing.T, s *server.Server, domain string) (nats.JetStreamContex
 	return must[nats.JetStreamContext](t)(nc.JetStream(nats.Domain(domain))), must[jetstream.JetStream](t)(jetstream.NewWithDomain(nc, domain))
 }
 
-// eventually calls something until it works: interest takes its time.
+// eventually retries a function until it succeeds, since interest takes time to propagate.
 func eventually[T any](t *testing.T, what string, call func() (T, error)) T {
 	t.Helper()
 	var v T
@@ -102,8 +102,8 @@ func eventually[T any](t *testing.T, what string, call func() (T, error)) T {
 	return v
 }
 
-// A client has streams from wherever it is: on a server of the cluster, behind a
-// gateway, behind a leafnode.
+// A client reaches the streams from anywhere: a server of the cluster, behind a gateway, behind a leafnode.
+//
 func TestStreamsFromEverywhere(t *testing.T) {
 	t.Parallel()
 	w := newTopology(t)

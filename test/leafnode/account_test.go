@@ -16,9 +16,8 @@ const shops = `accounts {
 }
 `
 
-// A hub and its leafnode have the same two accounts, both linked. What happens between
-// two clients of the hub does not come back to it by the leafnode, where the accounts
-// have the same from each other. [leafnode.md 7.4]
+// A hub and its leafnode have the same two accounts, both linked. Messages between two clients of the hub do not
+// return to it through the leafnode, whose accounts have the same imports. [leafnode.md 7.4]
 func TestImportsAtBothEnds(t *testing.T) {
 	for _, cluster := range []string{"", harness.Cluster{Name: "HUBS"}.String()} {
 		hub := harness.StartEmbedded(t, shops+cluster+"\nleafnodes { listen: \"127.0.0.1:-1\" }")
@@ -47,8 +46,8 @@ func TestImportsAtBothEnds(t *testing.T) {
 	}
 }
 
-// A reload treats the users of leafnodes as it does clients', in the leafnodes' own
-// block too. One that may do something else comes again. [C-18]
+// A reload treats the users of leafnodes as it does clients', in the leafnodes' own block too. One whose permissions
+// have changed reconnects. [C-18]
 func TestReloadOfLeafnodeUsers(t *testing.T) {
 	const refused = "-ERR 'Authorization Violation'"
 	clients := func(user string) string {

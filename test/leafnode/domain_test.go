@@ -10,8 +10,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// Each side's streams are its own: of two streams of one name each server has
-// its own, and the hub's are reached under its domain. [L-23] [L-24]
+// Each side has its own streams, even of the same name, and the hub's are reached through its domain. [L-23] [L-24]
 func TestStreamsStayInTheirDomain(t *testing.T) {
 	h, addr := hubWith(t, &server.Options{ServerName: "HUB", JetStream: true, JetStreamDomain: "hub", StoreDir: t.TempDir()})
 	s := start(t, &server.Options{

@@ -12,9 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A server that dials may be the hub of the connection: what its own hub is
-// interested in reaches the one that it dialed, and its cluster does not hear of
-// that one's routes. [L-31]
+// The server that dials may be the hub of the connection: the interest of its own hub reaches the server that it
+// dialed, and its cluster does not learn of that server's routes. [L-31]
 func TestDialingHub(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		top := start(t, hubConfig("TOP", "", ""))
@@ -39,8 +38,7 @@ func TestDialingHub(t *testing.T) {
 	})
 }
 
-// Permissions of a user count the other way round, too, where who dials is the
-// hub.
+// A user's permissions also apply in reverse, when the dialing server is the hub.
 func TestDialingHubIsHeldToItsUser(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		below := start(t, hubConfig("BELOW", "", `authorization { users: [

@@ -12,9 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A leafnode whose account imports a stream gets each message once, whatever its
-// clients subscribe to, and a trace goes on behind it only if the import lets it.
-// [A-9] [T-49]
+// A leafnode whose account imports a stream gets each message once, whatever its clients subscribe to, and a trace
+// continues behind it only if the import lets it. [A-9] [T-49]
 func TestImportOverLeafnode(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
 		srv := harness.StartEmbedded(t, fmt.Sprintf(`accounts {

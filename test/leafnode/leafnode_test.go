@@ -19,7 +19,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-const patience = 10 * time.Second
+const waitTimeout = 10 * time.Second
 
 // start runs a server until the test ends.
 func start(t *testing.T, opts *server.Options) *server.Server {
@@ -77,10 +77,10 @@ func answers(t *testing.T, nc *nats.Conn, subj, queue, text string) {
 	}
 }
 
-// asks requests until the interest has come so far that somebody answers.
+// asks repeats a request until the interest has propagated and it gets a response.
 func asks(t *testing.T, nc *nats.Conn, subj, want string) {
 	t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); {
 		if m, err := nc.Request(subj, nil, 200*time.Millisecond); err == nil {
 			if string(m.Data) != want {
 				t.Fatalf("%s: %q, want %q", subj, m.Data, want)
@@ -145,7 +145,7 @@ func TestStrangers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := nc.SetDeadline(time.Now().Add(patience)); err != nil {
+		if err := nc.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := fmt.Fprintf(nc, "%s\r\n", say); err != nil {

@@ -41,8 +41,8 @@ func logs(t *testing.T, srv harness.Server, text string) {
 	harness.Until(t, fmt.Sprintf("the log says %q", text), func() bool { return strings.Contains(srv.Log(), text) })
 }
 
-// silent checks that what one client publishes another one does not get: what
-// follows on another subject arrives, and it does not.
+// silent checks that one client does not get another's message: a later message on another subject arrives, and that
+// one does not.
 func silent(t *testing.T, from, to *nats.Conn, subject, other string) {
 	t.Helper()
 	sub := harness.Subscribe(t, to, subject)
@@ -83,7 +83,7 @@ func dialRaw(t *testing.T, hub harness.Server) *raw {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
-	if err := nc.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	return &raw{nc, bufio.NewReader(nc)}

@@ -11,8 +11,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// Tools count leafnodes as connections of their account, and tell what they sent
-// from what clients did: /connz lists them, and /accstatz has their part. [M-1]
+// /connz lists leafnodes as connections of their account, and /accstatz shows their share of the traffic. [M-1]
 func TestMonitoringPagesHaveLeafnodes(t *testing.T) {
 	const accounts = `accounts { A { users: [{user: a, password: a}] } }`
 	hub := harness.StartAny(t, hubConfig("HUB", "", accounts))

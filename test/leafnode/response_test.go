@@ -14,9 +14,9 @@ import (
 
 const restricted = `authorization { users: [{user: c, password: pw}, {user: leaf, password: pw, permissions: {%s}}] }`
 
-// A service behind a leafnode answers where it is asked to, if its user may do so, and
-// what is too much is dropped: the leafnode cannot know. [L-14] [A-3]
-func TestAnswersOfRestrictedLeafnodes(t *testing.T) {
+// A service behind a leafnode may reply to requests if its user has allow_responses. Excess replies are dropped
+// without an error, since the leafnode cannot know the limit. [L-14] [A-3]
+func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: {max: 2}`)))
 		spoke := start(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
@@ -56,8 +56,7 @@ func TestRestrictedHubBelow(t *testing.T) {
 	}
 }
 
-// Of connections of one server for the same accounts that come at the same instant
-// one stays. [L-20]
+// Of simultaneous connections from one server for the same accounts, one stays. [L-20]
 func TestConnectionsAtOnce(t *testing.T) {
 	srv := harness.StartEmbedded(t, hubConfig("HUB", "", ""))
 	wires := make([]*harness.Wire, 8)
@@ -84,16 +83,16 @@ func TestConnectionsAtOnce(t *testing.T) {
 	}
 }
 
-// A real server below holds back what it was told not to send: it is told no more than
-// that answers are welcome. [L-14] [A-3]
-func TestAnswersOfOtherServers(t *testing.T) {
+// A nats-server as spoke enforces the permissions that it is sent, so it is told only that replies are allowed. [L-14]
+// [A-3]
+func TestRepliesOfOtherServers(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, peer harness.Starter) {
 		hub := harness.StartEmbedded(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: true`)))
 		spoke := peer(t, spokeConfig("SPOKE", at(hub, "leaf:pw"), "", ""))
 		asker := harness.Connect(t, hub, nats.UserInfo("c", "pw"))
 		harness.Respond(t, harness.Connect(t, spoke), "svc.a", func(*nats.Msg) []byte { return []byte("answer") })
-		harness.Until(t, "an answer", func() bool {
-			m, err := asker.Request("svc.a", nil, patience/20)
+		harness.Until(t, "a response", func() bool {
+			m, err := asker.Request("svc.a", nil, waitTimeout/20)
 			return err == nil && string(m.Data) == "answer"
 		})
 	})

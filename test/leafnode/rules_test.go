@@ -15,8 +15,8 @@ import (
 
 func credentials(file string) nats.Option { return nats.UserCredentials(file) }
 
-// A server that closes a circle finds it and keeps away; the others go on, with
-// one copy of each message. [L-8] [L-22]
+// A server that would close a loop detects it and stays away. The others continue, and deliver each message once.
+// [L-8] [L-22]
 func TestLoop(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		one := start(t, hubConfig("ONE", "", ""))
@@ -86,7 +86,7 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
-// The same server twice is once: the later connection stays. [L-20]
+// Of two connections from the same server, the later one stays. [L-20]
 func TestDuplicate(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", ""))
@@ -142,8 +142,7 @@ func TestPermissions(t *testing.T) {
 	})
 }
 
-// A spoke that sends what it may not hears so and is closed; what was traced of
-// it ends there. [T-51]
+// A spoke that publishes without permission gets an error and is closed, and the message's trace ends there. [T-51]
 func TestViolation(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `authorization { users: [
@@ -168,8 +167,7 @@ func TestViolation(t *testing.T) {
 	})
 }
 
-// A service behind a leafnode is told of a requester in the account as it is
-// called there. [L-30]
+// A service behind a leafnode sees the requester's account under the name that it has on that server. [L-30]
 func TestRequesterIsRenamed(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `accounts {
@@ -190,8 +188,7 @@ func TestRequesterIsRenamed(t *testing.T) {
 	})
 }
 
-// Spokes hear of the servers of the hub's cluster, and that one has left; when
-// theirs stops they go to another. [L-21] [L-32]
+// Spokes learn when servers join or leave the hub's cluster, and move to another when theirs stops. [L-21] [L-32]
 func TestSpokesFollowTheCluster(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		member := func(name string, join ...harness.Server) harness.Server {

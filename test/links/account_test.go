@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// An account's limit of connections is for all servers of a cluster together, and a
-// server that ends makes room. [A-8]
+// An account's limit of connections is for all servers of a cluster together, and a server that ends frees its share.
+// [A-8]
 func TestAccountLimitIsForAllServers(t *testing.T) {
 	const config = `server_name: %s
 		accounts { A { users: [{user: a, password: a}], limits: {max_conn: 2} }, S { users: [{user: s, password: s}] } }
@@ -61,11 +61,11 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 	}
 
 	one.Stop(t)
-	harness.Until(t, "there is room again", func() bool { return !full(two) })
+	harness.Until(t, "a connection is accepted again", func() bool { return !full(two) })
 }
 
-// A server knows what the others want in an account before it knows the account: who
-// adds one reloads one server after the other. [R-29]
+// A server keeps the others' interest in an account that it does not know yet, since accounts are added by reloading
+// one server after the other. [R-29]
 func TestAccountIsAddedServerByServer(t *testing.T) {
 	const before, after = `accounts { A { users: [{user: a, password: a}] } }`, `accounts { A { users: [{user: a, password: a}] }, NEW { users: [{user: n, password: n}] } }`
 	config := func(name, accounts string, join ...harness.Server) string {
@@ -93,8 +93,8 @@ func TestAccountIsAddedServerByServer(t *testing.T) {
 	harness.Expect(t, news, "news", "first")
 }
 
-// A reload that lowers the limit counts the connections of all servers too, and
-// closes no more than has to go. [A-8] [C-18]
+// A reload that lowers the limit counts the connections of all servers too, and closes no more than necessary. [A-8]
+// [C-18]
 func TestLoweredLimitIsForAllServers(t *testing.T) {
 	const config = `server_name: %s
 		accounts { A { users: [{user: a, password: a}], %s } }`
@@ -120,7 +120,7 @@ func TestLoweredLimitIsForAllServers(t *testing.T) {
 	harness.Until(t, "one connection has gone", func() bool { return left() < len(all) })
 	if nc, err := harness.Dial(one, asA, nats.IgnoreDiscoveredServers()); err == nil {
 		nc.Close()
-		t.Error("there is room for one more")
+		t.Error("one more connection is accepted")
 	}
 	if n := left(); n != 3 {
 		t.Errorf("%d connections are left, want 3", n)
@@ -149,7 +149,7 @@ func TestLeafnodeLimitIsForAllServers(t *testing.T) {
 	}
 	harness.Until(t, "the servers are linked", func() bool { return routes(t, one) > 0 && routes(t, two) > 0 })
 	if _, ok := admitted(one); !ok {
-		t.Fatal("there is no room for the first leafnode")
+		t.Fatal("the first leafnode is refused")
 	}
 	harness.Until(t, "the account is full on the other server", func() bool {
 		w, ok := admitted(two)

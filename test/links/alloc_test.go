@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// From socket to socket nothing is allocated, whoever of those around a server sends and
-// whoever gets the messages: in a row to one subject, or to one after the other.
+// From socket to socket nothing is allocated, for any kind of sender and receiver, whether messages go in a burst to
+// one subject or rotate over several.
 func TestLinkAllocs(t *testing.T) {
 	_, all := surround(t)
 	const hdr = "12 17|NATS/1.0||hello|"

@@ -17,9 +17,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// wishes are what everybody around a server wants: clients, other servers of its cluster,
-// leafnodes, and a cluster that it dials. Another cluster, g, only sends, and hears once that
-// an account is not there.
+// wishes are the subscriptions of everybody around a server: clients, other servers of its cluster, leafnodes, and a
+// cluster that it dials. Another cluster, g, only sends, and is told once that an account does not exist.
 var wishes = map[string]string{
 	"a":    "SUB x 1|SUB x.* 2|SUB q a 3|",
 	"b":    "SUB * 1|SUB x 2|",
@@ -32,9 +31,9 @@ var wishes = map[string]string{
 	"far":  "RS+ $G x|RS+ $G x.a q 1|RS+ $G only.far|RS+ $G only.far q 1|",
 }
 
-// Messages to one subject in a row are decided on once and written together, wherever they
-// come from and go to. Nobody can tell: what everybody hears and what the server counts is
-// the same whether it reads a conversation at once or one message at a time.
+// A burst of messages to one subject is routed once and written together, for any kind of sender and receiver. That is
+// invisible: the receivers' input and the server's counters are the same whether it reads a conversation at once or
+// one message at a time.
 func TestBurstsOfLinksAreInvisible(t *testing.T) {
 	srv, all := surround(t)
 	from, to := testutil.Seeds(4)
@@ -95,8 +94,8 @@ func surround(t *testing.T) (*server.Server, map[string]*speaker) {
 	return srv, all
 }
 
-// beDialed takes the server's connection to another cluster, and says that all it will want
-// is on its way.
+// beDialed accepts the server's gateway connection to another cluster, and announces that all its interest will
+// follow.
 func beDialed(t *testing.T, l net.Listener) *speaker {
 	t.Helper()
 	nc, err := l.Accept()

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The live page of one server shows the others of its cluster too, real NATS servers included.
-// It ends with the server, although a browser would listen for ever.
+// The live page of one server also shows the others of its cluster, nats-servers included. Its event stream ends with
+// the server, although a browser would keep listening.
 func TestLivePageShowsOtherServers(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		const accounts = `accounts { SYS { users: [ {user: sys, password: s} ] } }` + "\nsystem_account: SYS\n"
@@ -105,7 +105,7 @@ func TestLivePageShowsTraces(t *testing.T) {
 	t.Fatal("the page never shows a trace")
 }
 
-// Nobody has the page who did not ask for it.
+// The page is off unless it is configured.
 func TestLivePageIsOff(t *testing.T) {
 	srv := harness.StartBinary(t, "")
 	if status, _ := harness.Get(t, srv, "/ui/"); status != http.StatusNotFound {

@@ -49,8 +49,7 @@ func TestReloadRoutes(t *testing.T) {
 	}
 }
 
-// Settings that servers negotiate when they connect are applied by a reload too: they
-// connect again. [C-18]
+// A reload also applies settings that servers negotiate when they connect, by reconnecting them. [C-18]
 func TestReloadCluster(t *testing.T) {
 	a := harness.StartEmbedded(t, fmt.Sprintf(member, "A", "pool_size: 1"))
 	to := fmt.Sprintf("pool_size: 1, routes: [\"nats://%s\"]", a.ClusterAddr())

@@ -31,8 +31,8 @@ func TestRoutePermissionsHoldForTraces(t *testing.T) {
 	}
 }
 
-// Of the sampled messages a share is traced, which is decided where they come in: each of
-// them on its whole way, or not at all. [T-11]
+// A share of the sampled messages is traced. The ingress server decides, so each message is traced on its whole path
+// or not at all. [T-11]
 func TestTracesOfSampledMessagesAreWhole(t *testing.T) {
 	const accounts = "accounts { A { users: [{user: a, password: pw}], msg_trace: {dest: traces, sampling: 50%%} } }\n"
 	one := harness.StartEmbedded(t, fmt.Sprintf(accounts+member, "ONE", ""))

@@ -107,7 +107,7 @@ var transcripts = map[string]string{
 		a< -ERR 'Permissions Violation for Publish to "_GR_.a.b.c"'|-ERR 'Permissions Violation for Publish with Reply of "_GR_.a.b.c"'|`,
 }
 
-// greetings are how each begins, and the port where.
+// greetings are each party's handshake and the port that it connects to.
 var greetings = map[string]struct{ port, says string }{
 	"a":    {"client", `CONNECT {"verbose":false,"headers":true}|`},
 	"r":    {"route", `CONNECT {"name":"R","cluster":"C","lnoc":true}|INFO {"server_id":"R","server_name":"R","cluster":"C","headers":true,"lnoc":true,"lnocu":true} |`},

@@ -14,8 +14,8 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// patience is how long an answer may take before the test gives up.
-const patience = 20 * time.Second
+// waitTimeout is how long a response may take before the test gives up.
+const waitTimeout = 20 * time.Second
 
 // client is one end of a connection in memory. What comes is collected.
 type client struct {
@@ -60,7 +60,7 @@ func (c *client) flush(t *testing.T) {
 		if !open {
 			t.Fatal("the server closed the connection")
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("no PONG")
 	}
 }

@@ -92,7 +92,7 @@ func (r *trial) run() bool {
 	}
 	srv.Start()
 	defer srv.Shutdown()
-	if !srv.ReadyForConnections(patience) {
+	if !srv.ReadyForConnections(waitTimeout) {
 		r.tell("start: %v", srv.StartError())
 		return false
 	}
@@ -164,7 +164,7 @@ func (r *trial) publish() bool {
 	var want outcome
 	r.deliver(&want, u.account, to, false)
 	r.tell("  wanted %+v, explained %+v", want, answer)
-	if len(got) > 0 && answer.Verdict == explain.NotDelivered && answer.Rule != explain.ByPermission { // an answer may be permitted
+	if len(got) > 0 && answer.Verdict == explain.NotDelivered && answer.Rule != explain.ByPermission { // a response may be permitted
 		return false
 	}
 	return len(errs) == 0 && want.fits(got)

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// The oracle says by comparing tokens, one by one, what the server finds out
-// with indexes, caches, shadows and frames.
+// The oracle computes by comparing tokens, one by one, what the server computes with indexes, caches, shadows and
+// frames.
 
 // matches reports whether a subject's tokens fit a pattern's.
 func matches(subj, pattern string) bool {
@@ -41,14 +41,14 @@ func wild(pattern string) bool { return strings.ContainsAny(pattern, "*>") }
 // entry is a rule about subscriptions; queue is empty for all.
 type entry struct{ subject, queue string }
 
-// rules are what a user may.
+// rules are a user's permissions.
 type rules struct {
 	pubAllow, pubDeny []string
 	subAllow, subDeny []entry
 	responses         int // how often a message may be answered; 0 for not at all
 }
 
-// mayPublish leaves answers aside.
+// mayPublish ignores the permission to reply.
 func (r *rules) mayPublish(subj string) bool {
 	is := func(pattern string) bool { return matches(subj, pattern) }
 	if len(r.pubAllow) == 0 && r.responses > 0 || len(r.pubAllow) > 0 && !slices.ContainsFunc(r.pubAllow, is) {
@@ -57,8 +57,7 @@ func (r *rules) mayPublish(subj string) bool {
 	return !slices.ContainsFunc(r.pubDeny, is)
 }
 
-// about reports whether a denial is about a member of a queue group, or about who
-// is in none.
+// about reports whether a denial applies to a member of a queue group, or to a plain subscription.
 func (e entry) about(queue string) bool {
 	return e.queue == "" || queue != "" && matches(queue, e.queue)
 }

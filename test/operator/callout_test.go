@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// service answers authorization requests: judge makes the user, or returns why not.
-// curve seals, if it is set.
+// service responds to authorization requests: judge returns the user, or the reason for refusing. Responses are
+// encrypted if curve is set.
 type service struct {
 	issuer key
 	curve  *key
@@ -88,7 +88,7 @@ func byPassword(r *jwt.AuthorizationRequestClaims) (*jwt.UserClaims, string) {
 	return u, ""
 }
 
-// A service judges everybody but its own users. [A-24] [ADR-26]
+// A service authorizes everybody but its own users. [A-24] [ADR-26]
 func TestStaticCallout(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("sealed=%v", sealed), func(t *testing.T) {
@@ -147,8 +147,8 @@ func TestStaticCallout(t *testing.T) {
 	}
 }
 
-// Answers that were not made for the question are not believed. [A-24]
-func TestCalloutBelievesOnlyItsService(t *testing.T) {
+// A response that does not match its request is rejected. [A-24]
+func TestCalloutTrustsOnlyItsService(t *testing.T) {
 	s := &service{issuer: newKey(t, nkeys.CreateAccount), judge: byPassword}
 	config := fmt.Sprintf(`
 		accounts { AUTH { users: [ { user: auth, password: auth } ] }, APP {} }
@@ -181,9 +181,8 @@ func TestCalloutBelievesOnlyItsService(t *testing.T) {
 	harness.Flush(t, nc) // a reload is none of its business
 }
 
-// Leafnodes are judged by the service too, and go when what it gave them runs out.
-// [A-24]
-func TestCalloutJudgesLeafnodes(t *testing.T) {
+// Leafnodes are authorized by the service too, and are closed when their claims expire. [A-24]
+func TestCalloutAuthorizesLeafnodes(t *testing.T) {
 	t.Parallel()
 	s := &service{issuer: newKey(t, nkeys.CreateAccount)}
 	s.judge = func(r *jwt.AuthorizationRequestClaims) (*jwt.UserClaims, string) {
@@ -226,8 +225,8 @@ func TestCalloutComesWithReload(t *testing.T) {
 	harness.Flush(t, harness.Connect(t, srv, nats.UserInfo("u", "APP")))
 }
 
-// An account in operator mode has its users judged by a service, which may place
-// them in the accounts that it names. [A-24]
+// An account in operator mode has its users authorized by a service, which may place them in the accounts that it
+// names. [A-24]
 func TestOperatorCallout(t *testing.T) {
 	r := newRealm(t)
 	auth, curve := newKey(t, nkeys.CreateAccount), newKey(t, nkeys.CreateCurveKeys)

@@ -69,7 +69,7 @@ func encode(t testing.TB, c jwt.Claims, by key) string {
 	return token
 }
 
-// account signs an account's claims after with has had its way with them.
+// account signs an account's claims after with has modified them.
 func (r *realm) account(t testing.TB, acc key, name string, with func(c *jwt.AccountClaims)) string {
 	t.Helper()
 	c := jwt.NewAccountClaims(acc.public)
@@ -120,7 +120,7 @@ func refused(t testing.TB, srv harness.Server, options ...nats.Option) error {
 	return err
 }
 
-// answer is what requests about claims are told.
+// answer is the response to a request about claims.
 type answer struct {
 	Data struct {
 		Account, Message string
@@ -152,8 +152,7 @@ func request(t testing.TB, nc *nats.Conn, subject, payload string) (a answer) {
 	return a
 }
 
-// ended makes a connection tell the first that it hears of its end, which it
-// does not try to undo.
+// ended makes a connection report its first error or close, and disables reconnects.
 func ended() (options []nats.Option, ch chan error) {
 	ch = make(chan error, 16)
 	return []nats.Option{

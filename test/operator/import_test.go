@@ -22,8 +22,8 @@ func activation(t testing.TB, by, importer key, with func(c *jwt.ActivationClaim
 	return encode(t, c, by)
 }
 
-// A private export is for those who hold its token: their own, of this exporter,
-// for this subject and kind, in time.
+// A private export requires an activation token: for this importer, from this exporter, for this subject and kind, and
+// not expired.
 func TestActivationTokens(t *testing.T) {
 	r := newRealm(t)
 	signer, stranger, other := newKey(t, nkeys.CreateAccount), newKey(t, nkeys.CreateAccount), newKey(t, nkeys.CreateAccount)
@@ -69,9 +69,8 @@ func TestActivationTokens(t *testing.T) {
 	}
 }
 
-// offer pushes an account's claims with one import. Claims that are refused at
-// once are as good as an import that is of no effect: those without it take
-// their place.
+// offer pushes an account's claims with one import. Claims that are refused count as an import without effect: claims
+// without it are pushed instead.
 func (r *realm) offer(t testing.TB, sys *nats.Conn, acc key, im *jwt.Import) {
 	t.Helper()
 	claims := jwt.NewAccountClaims(acc.public)

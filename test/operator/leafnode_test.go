@@ -41,8 +41,8 @@ func ends(t *testing.T, w *harness.Wire, why string) {
 	}
 }
 
-// A leafnode is a user like others: it goes when its token, its signing key or
-// its account does. [A-22] [L-5]
+// A leafnode is a user like any other: it is closed when its token, its signing key or its account becomes invalid.
+// [A-22] [L-5]
 func TestClaimsReachLeafnodes(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)

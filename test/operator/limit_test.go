@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// soon returns when claims of these tests run out. Claims count whole seconds, and
-// the server has to be asked before.
+// soon returns when the claims of these tests expire. Claims count whole seconds, and a test has to reach the server
+// before then.
 func soon() int64 { return time.Now().Add(3 * time.Second).Unix() }
 
 // A user's connection ends with its token, and does not come back.
@@ -30,7 +30,7 @@ func TestUserExpires(t *testing.T) {
 	refused(t, srv, as)
 }
 
-// So do all connections of an account whose token runs out.
+// All connections of an account end when its token expires.
 func TestAccountExpires(t *testing.T) {
 	r := newRealm(t)
 	app := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Expires = soon() })
@@ -45,8 +45,8 @@ func TestAccountExpires(t *testing.T) {
 	harness.Connect(t, srv, as)
 }
 
-// A bearer's token is enough, unless its account wants a signature of everybody;
-// then those who are there already go.
+// A bearer token needs no signature, unless its account disallows bearers. Then those that are connected are closed.
+//
 func TestBearer(t *testing.T) {
 	r := newRealm(t)
 	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil)))

@@ -53,7 +53,7 @@ func TestUserIsKnownByItsToken(t *testing.T) {
 	if len(page.Connections) != 1 {
 		t.Fatalf("%d connections", len(page.Connections))
 	}
-	check("/connz", page.Connections[0], "IMP") // the account's name, as with the reference
+	check("/connz", page.Connections[0], "IMP") // the account's name, as with nats-server
 }
 
 // /accountz shows the token that an account comes from, and what it says. [M-1]

@@ -46,8 +46,7 @@ func TestPushSurvivesRestart(t *testing.T) {
 	})
 }
 
-// Pushes that cannot be taken are told why, and nothing of them is kept.
-//
+// A refused push gets the reason, and nothing of it is stored.
 func TestPushRefused(t *testing.T) {
 	r := newRealm(t)
 	srv := harness.StartEmbedded(t, r.config(t, full(t.TempDir())))
@@ -79,8 +78,8 @@ func TestPushRefused(t *testing.T) {
 	}
 }
 
-// A resolver in memory would forget a pushed account, and with it who was revoked: it says
-// so and keeps what the configuration has.
+// A memory resolver would forget a pushed account, and with it the revocations. It refuses the push and keeps the
+// configured claims.
 func TestPushToMemoryResolverIsRefused(t *testing.T) {
 	r := newRealm(t)
 	kept := r.account(t, r.app, "APP", nil)
@@ -148,9 +147,8 @@ func TestDelete(t *testing.T) {
 	}
 }
 
-// Servers of a cluster tell each other what was pushed to one of them, at once
-// when somebody needs it, and by comparing now and then.
-func TestReplicas(t *testing.T) {
+// The servers of a cluster share pushed tokens, on demand and by periodic comparison.
+func TestResolversShareTokens(t *testing.T) {
 	r := newRealm(t)
 	a := harness.StartEmbedded(t, r.config(t, full(t.TempDir()))+harness.Cluster{}.String())
 	asSystem, _ := user(t, r.system, nil)

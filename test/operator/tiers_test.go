@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// An account has tiers for two and three copies, and none for one. Each holds for its own streams: for
-// what they store, in account info, and when a stream comes from the other one. [JC-65]
-func TestTiersOfStreamsWithCopies(t *testing.T) {
+// An account has tiers for two and three replicas, and none for one. Each tier applies to its own streams: to their
+// storage, in account info, and when a stream is scaled from the other tier. [JC-65]
+func TestTiersOfReplicatedStreams(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)
 	claims := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
@@ -47,7 +47,7 @@ func TestTiersOfStreamsWithCopies(t *testing.T) {
 		})
 	}
 	_, err = js.Publish("TWO", make([]byte, 50_000))
-	expect("a large message with two copies", err, "<nil>")
+	expect("a large message with two replicas", err, "<nil>")
 	_, err = js.Publish("THREE", make([]byte, 6000))
 	expect("a small one with three", err, "<nil>")
 	_, err = js.AddConsumer("THREE", &nats.ConsumerConfig{Durable: "A"})
@@ -55,7 +55,7 @@ func TestTiersOfStreamsWithCopies(t *testing.T) {
 	_, err = js.AddConsumer("THREE", &nats.ConsumerConfig{Durable: "B"})
 	expect("the second consumer", err, "maximum consumers limit reached")
 
-	harness.Until(t, "each tier has its own stream, with all copies", func() bool {
+	harness.Until(t, "each tier has its own stream, with all replicas", func() bool {
 		info, err := js.AccountInfo()
 		if err != nil {
 			return false

@@ -86,7 +86,7 @@ func upgradeUnderLoad(t *testing.T, as nats.Option, accounts func(server int) st
 		servers[i] = harness.StartBinary(t, config(i))
 		settle(fmt.Sprint("STEP", i))
 		from := acknowledged.Load()
-		harness.Within(t, time.Minute, "publishes go on", func() bool { return acknowledged.Load() > from+20 })
+		harness.Within(t, time.Minute, "publishes continue", func() bool { return acknowledged.Load() > from+20 })
 	}
 	stop()
 	publisher.Wait()

@@ -51,7 +51,7 @@ func TestURLResolver(t *testing.T) {
 	hears(t, gone, "revoked")
 }
 
-// A server whose accounts nobody can tell does not start.
+// A server does not start if its resolver is unreachable.
 func TestUnreachableResolver(t *testing.T) {
 	r, web := newRealm(t), httptest.NewServer(http.NotFoundHandler())
 	web.Close()
@@ -68,9 +68,8 @@ func TestUnreachableResolver(t *testing.T) {
 	}
 }
 
-// An account that has run out is looked for again: whoever renews it there pushes
-// nothing. The web server is known by a certificate of the configuration.
-//
+// An expired account is fetched again, since a renewal at the URL is not pushed. The web server is verified with a
+// certificate from the configuration.
 func TestRenewedAtURL(t *testing.T) {
 	r, all := newRealm(t), new(tokens)
 	all.Store(r.system.public, r.account(t, r.system, "SYS", nil))

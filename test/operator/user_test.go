@@ -62,8 +62,7 @@ func TestScopedUsers(t *testing.T) {
 	refused(t, srv, nameless)
 }
 
-// New claims of an account also apply to connected clients: permissions, signing keys,
-// room.
+// New claims of an account also apply to connected clients: permissions, signing keys, limits.
 func TestClaimsReachLiveConnections(t *testing.T) {
 	r := newRealm(t)
 	signer := newKey(t, nkeys.CreateAccount)
@@ -136,7 +135,7 @@ func TestImportsFollowClaims(t *testing.T) {
 	harness.Expect(t, in, "in.3", "x")
 }
 
-// A sentinel is what clients without a token are taken for.
+// Clients without a token connect as the default sentinel.
 func TestDefaultSentinel(t *testing.T) {
 	r := newRealm(t)
 	u := newKey(t, nkeys.CreateUser)
@@ -153,7 +152,7 @@ func TestDefaultSentinel(t *testing.T) {
 	refused(t, without)
 }
 
-// A sentinel that no client could come in with keeps a server from starting.
+// A default sentinel that no client could connect with keeps the server from starting.
 func TestUselessSentinel(t *testing.T) {
 	r, u := newRealm(t), newKey(t, nkeys.CreateUser)
 	sentinel := func(change func(c *jwt.UserClaims)) string {

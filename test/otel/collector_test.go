@@ -1,5 +1,4 @@
-// Package otel_test holds servers against what the specification says of spans, with a
-// collector of its own. [otel.md]
+// Package otel_test checks the spans of servers against the specification, with a collector of its own. [otel.md]
 package otel_test
 
 import (

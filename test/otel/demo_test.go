@@ -13,10 +13,10 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A real server among the others exports nothing. With midge trace export beside it each
-// message is one tree, wherever it enters: at the real server, before it, or behind it. As
-// EAST-1 it has the copies that come from the other cluster for a service's account.
-func TestRealServerInSystem(t *testing.T) {
+// A nats-server among the others exports nothing. With midge trace export beside it each message is one tree, wherever
+// it enters: at the nats-server, before it, or behind it. As EAST-1 it has the copies that come from the other cluster
+// for a service's account.
+func TestNATSServerInSystem(t *testing.T) {
 	for _, real := range []string{"EAST-1", "EAST-2"} {
 		t.Run(real, func(t *testing.T) {
 			s := startSystem(t, real)

@@ -58,9 +58,9 @@ func startExport(t *testing.T, url string, c *collector, args ...string) (stop f
 	return stop
 }
 
-// A real server exports nothing. With midge trace export beside it, a message that
-// passes it and a midge becomes one tree, from whichever side it comes.
-func TestRealServerAmongThem(t *testing.T) {
+// A nats-server exports nothing. With midge trace export beside it, a message that passes it and a midge becomes one
+// tree, from whichever side it comes.
+func TestNATSServerAmongThem(t *testing.T) {
 	c := newCollector(t)
 	peer := harness.StartPeer(t, harness.CurrentNATS, shared+"server_name: REAL"+harness.Cluster{}.String())
 	midge := harness.StartBinary(t, shared+harness.Cluster{}.Join(peer).String()+fmt.Sprintf(`server_name: MIDGE

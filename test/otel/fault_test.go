@@ -128,8 +128,7 @@ func TestCollectorWithCertificates(t *testing.T) {
 	}
 }
 
-// A server in lame duck mode goes on exporting, and sends what waits before it ends.
-// [O-33]
+// A server in lame duck mode continues exporting, and sends what waits before it ends. [O-33]
 func TestLameDuckSendsSpans(t *testing.T) {
 	c := newCollector(t)
 	srv := harness.StartBinary(t, fmt.Sprintf("lame_duck_grace_period: 0s\ntrace { otlp { url: %q, interval: 1h } }", c.URL))

@@ -18,8 +18,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// What becomes of a stored message within a minute stands below the span that stored it:
-// here it is refused, forgotten, acknowledged, and deleted. [otel.md 10]
+// What happens to a stored message within a minute appears below the span that stored it: here it gets a nak, times
+// out, is acknowledged, and is deleted. [otel.md 10]
 func TestStoredMessage(t *testing.T) {
 	c := newCollector(t)
 	srv := start(t, fmt.Sprintf(`url: %q, interval: "5ms" }, jetstream: lifecycle }, jetstream { store_dir: %q`, c.URL, t.TempDir()))
@@ -73,8 +73,8 @@ func checkSettled(t *testing.T, list []span, stream string, more ...string) {
 	}
 }
 
-// A stored message remembers the span that stored it, over a restart of the server and in a
-// mirror: below it are the copy, what consumers of both streams did, and the end. [O-46]
+// A stored message remembers the span that stored it, over a restart of the server and in a mirror: below it are the
+// mirroring, what consumers of both streams did, and the end. [O-46]
 func TestStoredMessageKeepsItsSpan(t *testing.T) {
 	c := newCollector(t)
 	config := fmt.Sprintf(`url: %q, interval: "5ms" }, jetstream: lifecycle }, jetstream { store_dir: %q`, c.URL, t.TempDir())

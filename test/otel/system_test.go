@@ -18,8 +18,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// accounts are the same on all servers: orders are mapped, and billed by a service of
-// another account, whose stream keeps them. What is open says where the shop's traces go.
+// accounts are the same on all servers: orders are mapped, and billed by a service of another account, whose stream
+// keeps them. The placeholder says where the shop's traces go.
 const accounts = `
 	listen: "127.0.0.1:-1"
 	system_account: SYS
@@ -42,12 +42,12 @@ const accounts = `
 // names are the servers: two clusters joined by gateways, and a leafnode.
 var names = []string{"EAST-1", "EAST-2", "EAST-3", "WEST-1", "WEST-2", "WEST-3", "EDGE"}
 
-// system is two clusters and a leafnode that export to a collector. One server may be a
-// real one, with midge trace export beside it.
+// system is two clusters and a leafnode that export to a collector. One server may be a nats-server, with midge trace
+// export beside it.
 type system struct {
 	t         *testing.T
 	collector *collector
-	servers   map[string]*server.Server // but the real one
+	servers   map[string]*server.Server // but the nats-server
 	options   map[string]*server.Options
 	urls      map[string]string // of all servers, for clients
 	real      string            // the server that is no midge, or ""
@@ -57,7 +57,7 @@ type system struct {
 
 	clusters      map[string]string // the address of each one's first server
 	gateway, leaf int               // ports of EAST-1 and EAST-2
-	folder        string            // of streams
+	storeDir      string            // of streams
 }
 
 // startSystem starts the system; real is the name of the server that is no midge, or "".
@@ -65,7 +65,7 @@ func startSystem(t *testing.T, real string) *system {
 	s := &system{
 		t: t, collector: newCollector(t), servers: make(map[string]*server.Server), options: make(map[string]*server.Options),
 		urls: make(map[string]string), real: real, keeper: "EAST-1", clusters: make(map[string]string),
-		gateway: harness.FreePort(t), leaf: harness.FreePort(t), folder: t.TempDir(),
+		gateway: harness.FreePort(t), leaf: harness.FreePort(t), storeDir: t.TempDir(),
 	}
 	if real == s.keeper {
 		s.keeper = "EAST-3"
@@ -82,7 +82,7 @@ func startSystem(t *testing.T, real string) *system {
 func (s *system) config(name string) string {
 	traces := ""
 	if s.real != "" {
-		traces = `msg_trace: { dest: "trace.shop" }` // a real server traces only for somebody
+		traces = `msg_trace: { dest: "trace.shop" }` // a nats-server traces only for somebody
 	}
 	text := fmt.Sprintf(accounts, traces) + fmt.Sprintf("server_name: %s\n", name)
 	if cluster, number, ok := strings.Cut(name, "-"); ok {
@@ -100,7 +100,7 @@ func (s *system) config(name string) string {
 	}
 	switch name {
 	case s.keeper:
-		text += fmt.Sprintf("jetstream { store_dir: %q }\n", s.folder)
+		text += fmt.Sprintf("jetstream { store_dir: %q }\n", s.storeDir)
 	case "EAST-2":
 		text += fmt.Sprintf("leafnodes { listen: \"127.0.0.1:%d\" }\n", s.leaf)
 	case "EDGE":

@@ -169,7 +169,7 @@ func (c *certificate) response(changes ...func(*draft)) []byte {
 	return must(ocsp.CreateResponse(d.issuer.cert, d.signer.cert, d.Response, d.signer.key))
 }
 
-// says returns the answer with such a response.
+// says returns the response with such a response.
 func says(changes ...func(*draft)) answer {
 	return func(c *certificate, w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(c.response(changes...)) }
 }

@@ -77,7 +77,7 @@ func TestEditedCacheIsNotBelieved(t *testing.T) {
 	}
 }
 
-// Files of others stay as they are, and without a file the cache is in memory. [V-6]
+// Files that midge did not write stay unchanged, and without a file the cache is in memory. [V-6]
 func TestForeignFilesAreLeftAlone(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)

@@ -130,8 +130,8 @@ func TestRenewal(t *testing.T) {
 	harness.Until(t, "a new staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
 }
 
-// With always and must a revocation ends the command with status 1, and shuts an embedded
-// server down. With auto the server goes on and presents it. [V-11]
+// With always and must a revocation ends the command with status 1, and shuts an embedded server down. With auto the
+// server continues and presents it. [V-11]
 func TestOwnCertificateIsRevoked(t *testing.T) {
 	t.Parallel()
 	own := newAuthority(t).issue("server", mustStaple).set(shortLived)

@@ -25,8 +25,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// canaries gives secrets recognizable values, collects all that servers say, and fails the test at
-// its end if one of them is in there.
+// canaries gives secrets recognizable values, collects all output of the servers, and fails the test at its end if
+// that contains a secret.
 type canaries struct {
 	t       *testing.T
 	mu      sync.Mutex

@@ -81,8 +81,7 @@ func TestUserInfoIsNotForged(t *testing.T) {
 	}
 }
 
-// Reply subjects that are the server's own are refused: an answer could be led
-// astray with them. [P-20]
+// The server's own reply subjects are refused, since they could misdirect a response. [P-20]
 func TestReservedReplies(t *testing.T) {
 	srv := harness.StartEmbedded(t, services)
 	shop := harness.Connect(t, srv, nats.UserInfo("shop", "pw"))

@@ -33,8 +33,7 @@ func subjects(lines []string) (list []string) {
 	return list
 }
 
-// A leafnode hears what its user may hear and no more, whatever it subscribes
-// to, alone or for a queue group. [L-14]
+// A leafnode receives only what its user may subscribe to, whatever its plain or queue subscriptions are. [L-14]
 func TestLeafnodesHearWhatTheyMay(t *testing.T) {
 	for _, c := range []struct {
 		permissions, interest string
@@ -44,7 +43,7 @@ func TestLeafnodesHearWhatTheyMay(t *testing.T) {
 		{`subscribe: {deny: ["no", "a.no"]}`, "LS+ > q 1|LS+ a.* q 1|", []string{"a.yes", "jobs", "other"}},
 		{`subscribe: {allow: ["a.*"], deny: "a.no"}`, "LS+ >|LS+ * q 1|", []string{"a.yes"}},
 		{`subscribe: {allow: "jobs workers"}`, "LS+ >|LS+ > other 1|", nil},
-		{`subscribe: {allow: "jobs workers"}`, "LS+ > workers 1|", nil}, // no words for it on a link
+		{`subscribe: {allow: "jobs workers"}`, "LS+ > workers 1|", nil}, // a link's permissions cannot express this
 		{`subscribe: {deny: "jobs bad"}`, "LS+ > bad 1|", []string{"no", "a.no", "a.yes", "other"}},
 		{`subscribe: {deny: "jobs bad"}`, "LS+ jobs good 1|", []string{"jobs"}},
 		{`subscribe: {deny: "jobs bad"}`, "LS+ jobs bad 1|", nil},
@@ -83,8 +82,8 @@ func TestLeafnodesAreRefused(t *testing.T) {
 	}
 }
 
-// A leafnode that asks for what it said it does not want is refused like one that
-// may not have it. [L-16] [leafnode.md 8]
+// A leafnode that subscribes to a subject that it has denied itself is refused like one without permission. [L-16]
+// [leafnode.md 8]
 func TestLeafnodesKeepTheirWord(t *testing.T) {
 	w := harness.OpenLeaf(t, harness.StartEmbedded(t, `leafnodes { listen: "127.0.0.1:-1" }`))
 	w.Send(t, `CONNECT {"name":"x","deny_pub":["no.>"]}|LS+ yes|LS+ no.*|`)
@@ -136,7 +135,7 @@ func TestLeafnodesSpeakForTheirAccount(t *testing.T) {
 		{"a", `Nats-Request-Info: {"acc":"BOSS"} {|`, `{"acc":"A"}`},
 		{"a", `nats-request-info : {"acc":"BOSS"}|`, `{"acc":"A"}`},
 		{"a", `K: v|`, ""},
-		{"sys", `Nats-Request-Info: {"acc":"BOSS"}|`, `{"acc":"BOSS"}`}, // among friends
+		{"sys", `Nats-Request-Info: {"acc":"BOSS"}|`, `{"acc":"BOSS"}`}, // the system account is trusted
 	} {
 		nc := harness.Connect(t, srv, nats.UserInfo(c.user, "pw"))
 		requests := harness.Subscribe(t, nc, "svc")

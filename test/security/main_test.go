@@ -1,7 +1,6 @@
-// Package security_test holds a test for each way around authorization that was
-// published for NATS servers, or that is close to one: what is denied stays
-// denied by wildcards, by queue groups, by mappings, by imports, by traces and
-// through leafnodes, and nobody passes for somebody else.
+// Package security_test has a test for each authorization bypass that was published for NATS servers, and for similar
+// ones. What is denied stays denied through wildcards, queue groups, mappings, imports, traces and leafnodes, and
+// nobody can impersonate another.
 package security_test
 
 import (

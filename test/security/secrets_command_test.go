@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// command returns a run of the binary with more variables. It is killed if it outlasts a minute.
+// command returns a command that runs the binary with more environment variables. It is killed after a minute.
 func (c *canaries) command(env []string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	c.t.Cleanup(cancel)

@@ -170,7 +170,7 @@ func TestImportsNotAuthorized(t *testing.T) {
 	}
 }
 
-// A client does not choose its account: who asks for one is turned away.
+// A client cannot choose its account, and is refused if it tries.
 func TestAccountIsNotTheClientsChoice(t *testing.T) {
 	srv := harness.StartEmbedded(t, services)
 	shop := harness.Connect(t, srv, nats.UserInfo("shop", "pw"))

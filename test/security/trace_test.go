@@ -23,9 +23,8 @@ const traceConfig = `accounts {
 }
 leafnodes { listen: "127.0.0.1:-1" }`
 
-// A trace goes nowhere its sender could not publish to, be it a client or a
-// leafnode, whoever chose the destination; and the message does not go on
-// without its trace. [T-14] [T-15]
+// A trace is never sent to a subject that its sender, client or leafnode, may not publish to, whoever chose the
+// destination. The message is then dropped too. [T-14] [T-15]
 func TestTraceDestinationIsChecked(t *testing.T) {
 	srv := harness.StartEmbedded(t, traceConfig)
 	all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
@@ -53,7 +52,7 @@ func TestTraceDestinationIsChecked(t *testing.T) {
 	}
 }
 
-// The right to answer a message is not the right to send traces there. [T-14]
+// The permission to reply to a message does not allow sending traces to its reply subject. [T-14]
 func TestRepliesAreNoTraceDestinations(t *testing.T) {
 	srv := harness.StartEmbedded(t, `authorization { users: [
 		{user: all, password: pw}

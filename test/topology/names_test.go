@@ -193,9 +193,8 @@ func TestServersBehindOneAddress(t *testing.T) {
 	})
 }
 
-// Two servers of a cluster get each other's address, as containers do after a cut, and
-// then lose their old connections one after the other. Each is made anew, at the addresses
-// of today.
+// Two servers of a cluster get each other's address, as containers do after a cut, and then lose their old connections
+// one after the other. Each is dialed again, at the current address.
 func TestServersThatSwapAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{net: newNetwork()}

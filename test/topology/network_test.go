@@ -33,7 +33,7 @@ func pairOf(a, b string) pair {
 	return pair{a, b}
 }
 
-// cutKind is how two hosts are parted.
+// cutKind is how two hosts are partitioned.
 type cutKind int
 
 const (
@@ -133,7 +133,7 @@ func (n *network) between(p pair, f func(c *conn)) {
 	}
 }
 
-// cut parts two hosts.
+// cut partitions two hosts.
 func (n *network) cut(p pair, kind cutKind) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -224,7 +224,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// stream is one direction of a connection. It has room for everything.
+// stream is one direction of a connection. Its buffer is unbounded.
 type stream struct {
 	mu      sync.Mutex
 	changed *sync.Cond

@@ -209,7 +209,7 @@ func (w *world) leave() {
 	c.node.clients = slices.DeleteFunc(c.node.clients, func(o *client) bool { return o == c })
 }
 
-// verify waits until everything has come to rest, and publishes.
+// verify waits until the system is idle, and publishes.
 func (w *world) verify() error {
 	<-time.After(settle)
 	synctest.Wait()

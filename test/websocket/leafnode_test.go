@@ -18,7 +18,7 @@ func remote(url, more string) string {
 	return fmt.Sprintf("server_name: SPOKE\nleafnodes { reconnect: 1, remotes: [ { url: %q, %s } ] }\n", url, more)
 }
 
-// asks requests until the interest has come so far that somebody answers.
+// asks repeats a request until the interest has propagated and it gets a response.
 func asks(t *testing.T, nc *nats.Conn, subject, want string) {
 	t.Helper()
 	harness.Until(t, subject+" is answered", func() bool {
@@ -125,8 +125,8 @@ func TestNoLeafnodes(t *testing.T) {
 	})
 }
 
-// Another make of server is a spoke of ours by WebSocket, and a hub, whatever the two
-// are told to compress. [L-17] [leafnode.md 4]
+// A nats-server is a spoke of midge over WebSocket, and a hub, with every combination of compression. [L-17]
+// [leafnode.md 4]
 func TestOtherServers(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, peer harness.Starter) {
 		for _, more := range []string{"", "ws_compression: true", "ws_no_masking: true", "ws_compression: true, ws_no_masking: true"} {

@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-const patience = 10 * time.Second
+const waitTimeout = 10 * time.Second
 
 // wire is a WebSocket connection that is driven frame by frame.
 type wire struct {
@@ -42,7 +42,7 @@ func ask(t *testing.T, srv harness.Server, path string) *wire {
 	}
 	t.Cleanup(func() { _ = nc.Close() })
 	w := &wire{nc, bufio.NewReader(nc)}
-	if err := nc.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.send(t, []byte("GET "+path+" HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: a\r\nSec-WebSocket-Version: 13\r\n\r\n"))
@@ -82,8 +82,7 @@ func (w *wire) next(t *testing.T) string {
 	return string(f.Payload)
 }
 
-// A client that breaks the protocol gets an -ERR and a WebSocket close code, and is
-// closed.
+// A client that breaks the protocol gets an -ERR and a WebSocket close code, and is closed.
 func TestClosingCodes(t *testing.T) {
 	for _, tc := range []struct {
 		name string
@@ -138,8 +137,7 @@ func TestShutdownSaysSo(t *testing.T) {
 	})
 }
 
-// Operations cut anywhere, one byte in a frame, are the same operations; frames
-// of control do no harm between them.
+// Operations cut anywhere, one byte in a frame, are the same operations; control frames do no harm between them.
 func TestOneByteFrames(t *testing.T) {
 	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
 		w := shake(t, srv)
@@ -158,8 +156,8 @@ func TestOneByteFrames(t *testing.T) {
 	})
 }
 
-// A client that takes too long to say who it is hears so, and one that never
-// ends its request is closed. [P-21]
+// A client that takes too long to authenticate gets an error, and one that never finishes its HTTP request is closed.
+// [P-21]
 func TestSlowPeers(t *testing.T) {
 	config := "authorization { user: a, password: b, timeout: 60 }\n" + block(`handshake_timeout: "200ms", authorization { timeout: 0.2 }`)
 	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
@@ -174,7 +172,7 @@ func TestSlowPeers(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = nc.Close() }()
-		if err := nc.SetDeadline(time.Now().Add(patience)); err != nil {
+		if err := nc.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := io.WriteString(nc, "GET / HT"); err != nil {

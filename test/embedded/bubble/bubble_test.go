@@ -1,6 +1,5 @@
-// Package bubble_test has a server and its client live on fake time. It is a package of its
-// own: nats.go keeps timers for all connections of a process, and those of a bubble must not
-// come into the hands of a test outside.
+// Package bubble_test runs a server and its client on fake time. It is a separate package because nats.go pools timers
+// across all connections of a process, and a bubble's timers must not reach a test outside it.
 package bubble_test
 
 import (
@@ -15,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// A program with a broker of its own has no socket, and lives on fake time too. [E-1]
+// A program can embed a server without a socket, also on fake time. [E-1]
 func TestWithoutSocket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ns, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir()})

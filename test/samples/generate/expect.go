@@ -21,11 +21,11 @@ const (
 	// shortPayloadBytes is up to where a text is kept; of the others there is a checksum.
 	shortPayloadBytes = 80
 
-	// askAgainAfter is how long a question waits: a group without a leader gives no response.
+	// askAgainAfter is the timeout of a request: a group without a leader gives no response.
 	askAgainAfter = 2 * time.Second
 )
 
-// expectation is expect.json: what a real server reports of the sample.
+// expectation is expect.json: what a nats-server reports of the sample.
 type expectation struct {
 	Release  string              `json:"release"`
 	Kind     samples.Kind        `json:"kind"`

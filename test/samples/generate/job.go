@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	patience     = 30 * time.Second // for anything that a server does
+	waitTimeout  = 30 * time.Second // for anything that a server does
 	pollInterval = 50 * time.Millisecond
 )
 
@@ -122,7 +122,7 @@ func (s *server) connect(options ...nats.Option) (nc *nats.Conn) {
 
 // await polls until missing returns nil.
 func await(missing func() error) {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for err := missing(); err != nil; err = missing() {
 		if time.Now().After(deadline) {
 			check(err)

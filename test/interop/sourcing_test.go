@@ -12,12 +12,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A hub copies a stream of its leafnode, and one of them is a nats-server. Links die,
-// servers are stopped and killed: in the end the copy has every message that was
-// acknowledged, once and in order, and midge has let go of what its retention does not
-// keep. An old nats-server has no consumers that wait for a copy, so with it only streams
-// that keep their messages are copied. [J-27] [J-92] [J-93] [L-23]
-func TestCopiesSurviveCuts(t *testing.T) {
+// A hub mirrors or sources a stream of its leafnode, and one of the two is a nats-server. Links fail, and servers are
+// stopped and killed. In the end the hub has every acknowledged message, once and in order, and midge has removed what
+// its retention does not keep. An old nats-server has no durable sourcing consumers, so with it the origin has limits
+// retention. [J-27] [J-92] [J-93] [L-23]
+func TestSourcingSurvivesCuts(t *testing.T) {
 	from, to := testutil.Seeds(4)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -39,7 +38,7 @@ type pair struct {
 	rng       *rand.Rand
 	release   string // of the nats-server
 	retention string
-	copies    bool // the nats-server is the hub
+	peerIsHub bool // the nats-server is the hub
 	mirror    bool
 
 	cable     *harness.Cable
@@ -60,7 +59,7 @@ func newPair(t *testing.T, seed uint64) *pair {
 	p := &pair{
 		t: t, rng: rand.New(rand.NewPCG(seed, 15)), release: harness.CurrentNATS, mirror: seed/2%2 == 1,
 		retention: []string{"workqueue", "interest", "limits"}[seed%3],
-		copies:    seed%8 >= 4, // the first few are quick: a nats-server takes up to two minutes to look for an origin again
+		peerIsHub: seed%8 >= 4, // the first few are quick: a nats-server takes up to two minutes to look for an origin again
 	}
 	if p.retention == "limits" && p.rng.IntN(2) == 0 {
 		p.release = harness.OldNATS
@@ -71,10 +70,10 @@ func newPair(t *testing.T, seed uint64) *pair {
 
 func (p *pair) String() string {
 	end := "from"
-	if p.copies {
+	if p.peerIsHub {
 		end = "by"
 	}
-	return fmt.Sprintf("%s, copied %s nats-server %s, mirror %v", p.retention, end, p.release, p.mirror)
+	return fmt.Sprintf("%s, sourced %s nats-server %s, mirror %v", p.retention, end, p.release, p.mirror)
 }
 
 // fromEdge names the edge's stream to the hub.
@@ -91,11 +90,11 @@ func (p *pair) connect() {
 	p.edge.start()
 }
 
-// start begins the copying.
+// start creates the streams and begins the sourcing.
 func (p *pair) start() {
 	p.t.Helper()
 	p.hub, p.edge = &node{t: p.t}, &node{t: p.t, release: p.release}
-	if p.copies {
+	if p.peerIsHub {
 		p.hub, p.edge = p.edge, p.hub
 	}
 	p.connect()
@@ -105,7 +104,7 @@ func (p *pair) start() {
 		kind = `"mirror":%s`
 	}
 	p.hub.ask("CREATE.COPY", fmt.Sprintf(`{"name":"COPY",`+kind+`}`, fromEdge))
-	p.until("the copy has heard from its origin", func() bool {
+	p.until("the hub's stream has heard from its origin", func() bool {
 		i := p.hub.ask("INFO.COPY", "")
 		return i.Mirror.Active > 0 || len(i.Sources) > 0 && i.Sources[0].Active > 0
 	})
@@ -184,7 +183,7 @@ func (p *pair) step() {
 		p.edge.restart(p.rng.IntN(2) == 0)
 	default:
 		some := p.sent * p.rng.IntN(100) / 100
-		p.until("the copy goes on", func() bool { return p.hub.ask("INFO.COPY", "").State.Messages >= some })
+		p.until("the sourcing continues", func() bool { return p.hub.ask("INFO.COPY", "").State.Messages >= some })
 	}
 }
 
@@ -212,10 +211,10 @@ func (p *pair) publish(n int) {
 	p.t.Logf("%d messages are sent", p.sent)
 }
 
-// settle waits until the copying is done, and compares.
+// settle waits until the sourcing is done, and compares the streams.
 func (p *pair) settle() {
 	p.t.Helper()
-	p.until(fmt.Sprintf("the copy has %d messages", p.sent), func() bool { return p.hub.ask("INFO.COPY", "").State.Messages >= p.sent })
+	p.until(fmt.Sprintf("the hub's stream has %d messages", p.sent), func() bool { return p.hub.ask("INFO.COPY", "").State.Messages >= p.sent })
 	var got, want []string
 	for seq := 1; len(got) < p.hub.ask("INFO.COPY", "").State.Messages; seq++ {
 		var a struct{ Message struct{ Data []byte } }
@@ -230,7 +229,7 @@ func (p *pair) settle() {
 		for i < min(len(got), len(want)) && got[i] == want[i] {
 			i++
 		}
-		p.t.Fatalf("the copy has %d messages of %d, and differs at %d: %v", len(got), len(want), i, got[i:min(i+5, len(got))])
+		p.t.Fatalf("the hub's stream has %d messages of %d, and differs at %d: %v", len(got), len(want), i, got[i:min(i+5, len(got))])
 	}
 	left := 0
 	if p.retention == "limits" {
@@ -246,7 +245,7 @@ func (p *pair) until(what string, condition func() bool) {
 	p.t.Helper()
 	defer func() {
 		if p.t.Failed() {
-			p.t.Logf("the copy: %s", harness.Request(p.t, p.hub.nc, "$JS.API.STREAM.INFO.COPY", "").Data)
+			p.t.Logf("the hub's stream: %s", harness.Request(p.t, p.hub.nc, "$JS.API.STREAM.INFO.COPY", "").Data)
 			p.t.Logf("the origin: %s", harness.Request(p.t, p.edge.nc, "$JS.API.STREAM.INFO.FROM", "").Data)
 			p.t.Logf("its consumers: %s", harness.Request(p.t, p.edge.nc, "$JS.API.CONSUMER.LIST.FROM", "").Data)
 		}

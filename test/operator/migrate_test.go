@@ -14,10 +14,10 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// midge in the place of a nats-server in operator mode has the accounts that were pushed
-// to that, and their streams, which lie in folders called after the accounts' keys.
-// Then that server takes its place again, and finds what it has left.
-func TestMidgeTakesOverFromNATSServer(t *testing.T) {
+// midge, started in the place of a nats-server in operator mode, has the accounts that were pushed to that server, and
+// their streams, whose directories are named by the accounts' keys. Then nats-server takes its place again, and finds
+// its files unchanged.
+func TestMigrationFromNATSServer(t *testing.T) {
 	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
 		r, dir := newRealm(t), t.TempDir()
 		config := r.config(t, fmt.Sprintf(`{ type: full, dir: %q, allow_delete: true }`, filepath.Join(dir, "jwt"))) +
@@ -93,7 +93,7 @@ func pack(t *testing.T, js jetstream.JetStream, subject string) {
 	}
 }
 
-// filesIn reads all files below a folder.
+// filesIn reads all files below a directory.
 func filesIn(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}

@@ -10,12 +10,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// A queue is copied over a leafnode link, by a nats-server from midge and by midge from
-// a nats-server. The hub is away for a while, then the edge is started again: the
-// queue keeps what the hub has not got, and nothing comes twice. An old nats-server has
-// no consumers that wait for a copy: with it an interest stream keeps nothing while the
-// hub is away. [J-93] [L-23]
-func TestQueueIsCopiedOverLeafnodes(t *testing.T) {
+// A queue is sourced over a leafnode link, by a nats-server from midge and by midge from a nats-server. The hub is
+// away for a while, then the edge restarts: the queue keeps what the hub lacks, and nothing arrives twice. An old
+// nats-server has no durable sourcing consumers: with it an interest stream keeps nothing while the hub is away.
+// [J-93] [L-23]
+func TestQueueIsSourcedOverLeafnodes(t *testing.T) {
 	for _, c := range []struct {
 		release, retention string
 		away               int // messages that are kept for a hub that is away
@@ -31,13 +30,13 @@ func TestQueueIsCopiedOverLeafnodes(t *testing.T) {
 		} {
 			t.Run(fmt.Sprintf("%s %s nats-server %s", c.retention, name, c.release), func(t *testing.T) {
 				t.Parallel()
-				copyQueue(t, start[0], start[1], c.retention, c.away)
+				sourceQueue(t, start[0], start[1], c.retention, c.away)
 			})
 		}
 	}
 }
 
-func copyQueue(t *testing.T, startHub, startEdge harness.Starter, retention string, away int) {
+func sourceQueue(t *testing.T, startHub, startEdge harness.Starter, retention string, away int) {
 	port := harness.FreePort(t)
 	hubConf := fmt.Sprintf("server_name: hub\njetstream { store_dir: %q, domain: HUB }\nleafnodes { listen: \"127.0.0.1:%d\" }", t.TempDir(), port)
 	hub := startHub(t, hubConf)
@@ -64,7 +63,7 @@ func copyQueue(t *testing.T, startHub, startEdge harness.Starter, retention stri
 	queue.holds("Q", 0)
 }
 
-// stream calls the API of a server's streams.
+// stream sends requests to the JetStream API of a server.
 type stream struct {
 	t      *testing.T
 	server harness.Server
@@ -85,8 +84,7 @@ func (s stream) ask(call, body string) (messages int) {
 	return a.State.Messages
 }
 
-// awaitContact waits until a copy has heard from its origin, which keeps messages for it
-// from then on.
+// awaitContact waits until a mirror or source has heard from its origin, which retains messages for it from then on.
 func (s stream) awaitContact(name string) {
 	s.t.Helper()
 	nc := harness.Connect(s.t, s.server)
