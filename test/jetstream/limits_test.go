@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The reservations of an account's streams together stay within its limit, whether made by create or update. [J-123]
+// The reservations of an account's streams together stay within its limit, however they were made. [J-123]
 func TestReservations(t *testing.T) {
 	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`

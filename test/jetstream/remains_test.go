@@ -96,7 +96,7 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 	}
 }
 
-// quarantineCopy replicas a stream's directory into quarantine, where the server puts a replica that it cannot use.
+// quarantineCopy copies a stream's directory into quarantine, where the server puts a replica that it cannot use.
 func quarantineCopy(t *testing.T, from, to string) (dir string) {
 	t.Helper()
 	check(t, os.CopyFS(to+"-", os.DirFS(from)))
