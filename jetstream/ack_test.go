@@ -19,8 +19,8 @@ func TestResetReleases(t *testing.T) {
 	holds(t, b, "after a reset to the last one", 2, 2)
 }
 
-// A reset beyond the end of the stream counts after a restart too: what comes before that
-// sequence is not delivered, and an interest stream does not keep it. [J-27] [J-105]
+// A reset beyond the end of the stream survives a restart: earlier messages are not delivered, and an interest
+// stream does not keep them. [J-27] [J-105]
 func TestResetBeyondTheEnd(t *testing.T) {
 	for retention, kept := range map[string]uint64{"limits": 3, "interest": 1} {
 		disk := vfs.NewMem()
@@ -38,8 +38,8 @@ func TestResetBeyondTheEnd(t *testing.T) {
 	}
 }
 
-// A reset without a sequence brings again what was not acknowledged, and nothing that was,
-// also where a purge has removed messages between. [J-105]
+// A reset without a sequence redelivers the unacknowledged messages only, even if a purge has removed others
+// between them. [J-105]
 func TestResetAfterPurge(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a", "b"}}))
@@ -55,8 +55,8 @@ func TestResetAfterPurge(t *testing.T) {
 	}
 }
 
-// A worker is done with a job that its consumer was made to pass over meanwhile: the queue
-// does not keep it, however far the reset went. [J-27] [J-43] [J-105]
+// A work queue removes a message that is acknowledged after a reset has skipped it, however far the reset
+// went. [J-27] [J-43] [J-105]
 func TestJobsDoneAfterReset(t *testing.T) {
 	for _, reset := range []int{3, 4, 10} {
 		b := startBench(t, vfs.NewMem(), nil)
@@ -73,9 +73,9 @@ func TestJobsDoneAfterReset(t *testing.T) {
 	}
 }
 
-// A client refuses a message that it got before a reset: whoever works on it since is not
-// joined by another one. [J-43] [J-105]
-func TestRefusalFromBeforeReset(t *testing.T) {
+// A NAK for a delivery from before a reset is ignored: the message may be with another worker by now. [J-43]
+// [J-105]
+func TestNakFromBeforeReset(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
@@ -95,9 +95,9 @@ func TestRefusalFromBeforeReset(t *testing.T) {
 	}
 }
 
-// Acknowledgements of messages that were delivered before a reset are answered, so that
-// the client does not wait in vain, unless they end the message. [J-43] [J-105]
-func TestAnswersAfterReset(t *testing.T) {
+// Acknowledgements of messages that were delivered before a reset get a response, so that the client does not
+// time out, except for ACK and TERM. [J-43] [J-105]
+func TestAckResponsesAfterReset(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	fill(t, b, "a", "a")
@@ -106,22 +106,22 @@ func TestAnswersAfterReset(t *testing.T) {
 	must(t, err)
 	must(t, b.call("CONSUMER.RESET.S.C", map[string]any{"seq": 1}, nil))
 	for _, payload := range []string{"+ACK", "", "+TERM", "-NAK", "+WPI"} {
-		in := b.ask(got[1].reply, "", []byte(payload))
-		if info, err := b.consumerInfo("S", "C"); err != nil || info.NumPending != 2 { // it is done with the acknowledgement
+		in := b.request(got[1].reply, "", []byte(payload))
+		if info, err := b.consumerInfo("S", "C"); err != nil || info.NumPending != 2 { // by now the consumer has processed the acknowledgement
 			t.Errorf("after %q: %+v, %v", payload, info, err)
 		}
-		if _, answered := in.poll(); answered != (payload == "-NAK" || payload == "+WPI") {
-			t.Errorf("%q is answered: %v", payload, answered)
+		if _, responded := in.poll(); responded != (payload == "-NAK" || payload == "+WPI") {
+			t.Errorf("%q has a response: %v", payload, responded)
 		}
 		in.close()
 	}
 }
 
-// Acknowledgements are told of, or a share of them, and an update changes that. [J-56]
+// Metrics are published for the sampled share of acknowledgements, and an update changes that share. [J-56]
 func TestSampledAcknowledgements(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-	told := b.listen("$JS.EVENT.METRIC.CONSUMER.ACK.S.C")
+	metrics := b.listen("$JS.EVENT.METRIC.CONSUMER.ACK.S.C")
 	for _, c := range []struct {
 		share       string
 		least, most int
@@ -133,17 +133,17 @@ func TestSampledAcknowledgements(t *testing.T) {
 		got, err := b.fetch("S", "C", 400)
 		must(t, err)
 		for _, m := range got {
-			in := b.ask(m.reply, "", nil)
+			in := b.request(m.reply, "", nil)
 			_, err := in.next()
 			must(t, err)
 			in.close()
 		}
 		n := 0
-		for _, some := told.poll(); some; _, some = told.poll() {
+		for _, some := metrics.poll(); some; _, some = metrics.poll() {
 			n++
 		}
 		if n < c.least || n > c.most {
-			t.Errorf("with %q %d of 400 are told of", c.share, n)
+			t.Errorf("with %q %d of 400 are sampled", c.share, n)
 		}
 	}
 }

@@ -9,14 +9,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// allocBurst is how many messages are measured at once: what a turn costs is
-// shared by them.
+// allocBurst is how many messages are measured at once: they share the cost of a turn.
 const allocBurst = 200
 
-// counted counts what comes to a subject and tells when a burst is complete.
+// counted counts the messages on a subject, and signals each complete burst.
 func (b *bench) counted(t *testing.T, subj string) chan struct{} {
 	t.Helper()
-	full, n := make(chan struct{}, 1), 0 // the last one may come on the goroutine that waits for it
+	full, n := make(chan struct{}, 1), 0 // the last one may arrive on the goroutine that waits for it
 	_, err := b.account.Handle(subj, "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 		if n++; n == allocBurst {
 			n = 0
@@ -52,8 +51,7 @@ func TestPublishAllocs(t *testing.T) {
 	}
 }
 
-// A message that is pulled without being acknowledged allocates nothing of its
-// own: a pull does, once.
+// A delivery that needs no acknowledgement allocates nothing. Only the pull request does.
 func TestPullAllocs(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": "memory"}))

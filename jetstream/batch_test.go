@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Batches that are never committed use no more memory than what waits for a
-// stream, and do not count for the server when their stream is gone. [J-101]
+// Uncommitted batches are bounded by MaxBufferedBytes, and stop counting against the server's limit when their
+// stream is deleted. [J-101]
 func TestOpenBatchesAreBounded(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), func(o *Options) {
 		o.MaxBufferedBytes = 10_000
@@ -27,7 +27,7 @@ func TestOpenBatchesAreBounded(t *testing.T) {
 		if err := stage("two", 2, 4000); err == nil || err.Error() != tooMany {
 			t.Fatalf("round %d: 12,000 bytes are staged: %v", round, err)
 		}
-		must(t, stage("three", 1, 4000)) // the second batch is given up
+		must(t, stage("three", 1, 4000)) // the second batch was abandoned
 		must(t, stage("four", 1, 0))
 		must(t, stage("five", 1, 0))
 		must(t, stage("six", 1, 0))
@@ -41,8 +41,7 @@ func TestOpenBatchesAreBounded(t *testing.T) {
 	}
 }
 
-// What a consumer has still to deliver does not count messages that were replaced by others
-// of their own batch. [J-33]
+// A consumer's pending count excludes messages that were replaced within their own batch. [J-33]
 func TestBatchReplacesItsOwn(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "allow_atomic": true, "max_msgs_per_subject": 1}))
@@ -63,8 +62,8 @@ func TestBatchReplacesItsOwn(t *testing.T) {
 	}
 }
 
-// A batch is refused that has more messages on a subject than fit, however few there were
-// before: none of them is stored. [J-25] [J-101]
+// A batch that exceeds the per-subject limit is refused as a whole, even if the subject was below its limit
+// before. [J-25] [J-101]
 func TestBatchOverSubjectLimit(t *testing.T) {
 	for _, storage := range []string{"file", "memory"} {
 		b := startBench(t, vfs.NewMem(), nil)

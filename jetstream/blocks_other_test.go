@@ -4,5 +4,5 @@ package jetstream
 
 import "io/fs"
 
-// blocks returns what a file takes of the disk.
+// blocks returns the disk space that a file takes, in bytes.
 func blocks(info fs.FileInfo) int64 { return info.Size() }

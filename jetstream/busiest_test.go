@@ -8,8 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Whoever watches many streams is told of those whose consumers have most to do, and of no more of
-// these than fit beside each other.
+// With Busiest, /jsz shows only the streams with the largest backlogs, each with a few consumers.
 func TestBusiestStreams(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	const streams, consumers, shown = 20, 5, 2
@@ -29,7 +28,7 @@ func TestBusiestStreams(t *testing.T) {
 	put("S07.4", 3)
 	put("S07.1", 1)
 	put("S13.2", 9)
-	if got, err := b.fetch("S13", "C2", 4); err != nil || len(got) != 4 { // not acknowledged, so still to do
+	if got, err := b.fetch("S13", "C2", 4); err != nil || len(got) != 4 { // not acknowledged, so still in the backlog
 		t.Fatalf("%d messages, %v", len(got), err)
 	}
 	p := b.engine.Jsz(api.JszOptions{Busiest: shown})

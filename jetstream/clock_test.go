@@ -11,9 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The clock is an hour behind after a restart: times in the stream do not go
-// back, ids are known, and consumers go on, or begin at a time where they should.
-// [jetstream-store.md 4.7]
+// The clock is an hour behind after a restart: timestamps do not decrease, message IDs are still known,
+// consumers continue, and start times select the right message. [jetstream-store.md 4.7]
 func TestClockStepsBack(t *testing.T) {
 	disk := vfs.NewMem()
 	synctest.Test(t, func(t *testing.T) {
@@ -54,9 +53,8 @@ func TestClockStepsBack(t *testing.T) {
 	})
 }
 
-// The time of day is set back by an hour while the server runs: what was delivered
-// is delivered again when its time is up, not an hour late, messages expire, and
-// heartbeats go on. What has a time of day waits for it. [jetstream-store.md 4.7]
+// The wall clock is set back by an hour while the server runs. Redeliveries, expiry and intervals are not
+// delayed, but a schedule with an absolute time waits for the wall clock. [jetstream-store.md 4.7]
 func TestClockSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var behind atomic.Int64

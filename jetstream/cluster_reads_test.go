@@ -11,17 +11,18 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A stream comes after the deleted one of its name, also if a server with a fast clock made that. [JC-83]
+// A stream's creation time is later than that of its deleted predecessor, even if a server with a fast clock
+// created that one. [JC-83]
 func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := startBench(t, vfs.NewMem(), nil).engine
-		tenant, ce, ahead := e.accountList()[0], new(clusterEngine), time.Now().Add(time.Hour)
-		ce.assignments.Note(meta.Key{Account: tenant.name, Stream: "S"}, &meta.Record{Created: ahead, Deleted: time.Now()})
+		acc, ce, future := e.accountList()[0], new(clusterEngine), time.Now().Add(time.Hour)
+		ce.assignments.Note(meta.Key{Account: acc.name, Stream: "S"}, &meta.Record{Created: future, Deleted: time.Now()})
 		e.cluster.Store(ce)
 		defer e.cluster.Store(nil)
-		s, err := tenant.newStream(&api.StreamConfig{Name: "S", Storage: api.MemoryStorage})
-		if err != nil || !s.Created.After(ahead) {
-			t.Errorf("created %v, %v; its predecessor %v", s.Created, err, ahead)
+		s, err := acc.newStream(&api.StreamConfig{Name: "S", Storage: api.MemoryStorage})
+		if err != nil || !s.Created.After(future) {
+			t.Errorf("created %v, %v; its predecessor %v", s.Created, err, future)
 		}
 	})
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Everything that arrives while the disk works on a sync goes into the next one, from
-// however many publishers it is. [J-61]
+// All messages that arrive during a sync share the next one, however many publishers send them. [J-61]
 func TestGroupCommit(t *testing.T) {
 	faults := &vfs.Faults{FS: vfs.NewMem()}
 	b := startBench(t, faults, nil)
@@ -17,25 +16,25 @@ func TestGroupCommit(t *testing.T) {
 	_, err := b.put("a", "there is a segment")
 	must(t, err)
 	var syncs atomic.Int64
-	began, goOn := make(chan struct{}), make(chan struct{})
+	began, resume := make(chan struct{}), make(chan struct{})
 	faults.SetHook(func(_ int, op vfs.Op, name string) error {
 		if op == vfs.OpSync && strings.Contains(name, ".seg") && syncs.Add(1) == 1 {
 			close(began)
-			<-goOn
+			<-resume
 		}
 		return nil
 	})
-	first := b.ask("a", "", []byte("first"))
+	first := b.request("a", "", []byte("first"))
 	<-began
-	waiting := make([]*inboxOf, 1000)
+	waiting := make([]*inbox, 1000)
 	for i := range waiting {
-		waiting[i] = b.ask("a", "", []byte("meanwhile"))
+		waiting[i] = b.request("a", "", []byte("meanwhile"))
 	}
 	if _, ok := first.poll(); ok {
 		t.Error("a message is acknowledged before it is on disk")
 	}
-	close(goOn)
-	for i, in := range append([]*inboxOf{first}, waiting...) {
+	close(resume)
+	for i, in := range append([]*inbox{first}, waiting...) {
 		if a, err := in.ack(); err != nil || a.Seq != uint64(i+2) {
 			t.Fatalf("message %d: %+v, %v", i, a, err)
 		}

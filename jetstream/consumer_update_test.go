@@ -9,9 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A consumer that is durable, or becomes so, does not end because nobody uses it:
-// neither the threshold that it had before counts, nor the one of consumers without a
-// durable name, which clients often leave out in an update. [J-32] [J-47]
+// A consumer that is or becomes durable is not deleted for inactivity. Neither its earlier threshold applies,
+// nor the default for consumers without a durable name, which clients often omit in an update. [J-32] [J-47]
 func TestDurableConsumersStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
@@ -35,15 +34,15 @@ func TestDurableConsumersStay(t *testing.T) {
 	})
 }
 
-// Each change of a pause is told, also one that pauses nothing: who watches knows what
-// holds. [J-104]
-func TestPauseIsTold(t *testing.T) {
+// Every change of a pause publishes an advisory, even one that pauses nothing, so that subscribers know the
+// current state. [J-104]
+func TestPausePublishesAdvisory(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	in := b.listen("$JS.EVENT.ADVISORY.CONSUMER.PAUSE.S.C")
 	defer in.close()
-	for _, step := range []struct{ until, told string }{
+	for _, step := range []struct{ until, advisory string }{
 		{"2020-01-01T00:00:00Z", `"paused":false`}, {"2099-01-01T00:00:00Z", `"paused":true`}, {"", `"paused":false`}, {"", ""},
 	} {
 		body := map[string]any{}
@@ -52,8 +51,8 @@ func TestPauseIsTold(t *testing.T) {
 		}
 		must(t, b.call("CONSUMER.PAUSE.S.C", body, nil))
 		m, some := in.poll()
-		if some != (step.told != "") || !strings.Contains(m.payload, step.told) {
-			t.Errorf("until %q: told %q, want %s", step.until, m.payload, step.told)
+		if some != (step.advisory != "") || !strings.Contains(m.payload, step.advisory) {
+			t.Errorf("until %q: advisory %q, want %s", step.until, m.payload, step.advisory)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A total that sums another counter keeps what comes from there when clients count on
-// it, in batches too; what they say themselves of sources does not count. [J-99] [ADR-49]
+// A counter that sources another keeps track of its sources when clients increment it, also in batches. A
+// Nats-Counter-Sources header from a client is ignored. [J-99] [ADR-49]
 func TestCounterKeepsItsSources(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "C", "subjects": []string{"c"}, "allow_msg_counter": true}))

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// rig is a bench whose disk can be looked at as any crash would leave it.
+// rig is a bench that can capture its disk as a crash at any point would leave it.
 type rig struct {
 	*bench
 	disk   *vfs.Mem
@@ -59,7 +59,7 @@ func (r rig) createNamed(threshold time.Duration) error {
 	return r.call("CONSUMER.CREATE.S.C", map[string]any{"stream_name": "S", "config": config}, nil)
 }
 
-// startWithUsedConsumer returns a rig with three messages that consumer C has taken, all of it on disk.
+// startWithUsedConsumer returns a rig with three messages that consumer C has delivered, all of it on disk.
 func startWithUsedConsumer(t *testing.T, syncAlways bool, threshold time.Duration) rig {
 	r := startRig(t, vfs.NewMem(), syncAlways)
 	must(t, r.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
@@ -74,8 +74,8 @@ func startWithUsedConsumer(t *testing.T, syncAlways bool, threshold time.Duratio
 	return r
 }
 
-// A consumer that takes the name of a deleted one begins at its own start, wherever the server
-// crashes while it deletes the one, and again while it creates the other. [J-73]
+// A consumer that takes the name of a deleted one begins at its own start, wherever the server crashes during
+// the delete, and again during the create. [J-73]
 func TestConsumerOfAReusedNameSkipsNothing(t *testing.T) {
 	for _, syncAlways := range []bool{true, false} {
 		for _, threshold := range []time.Duration{time.Hour, time.Minute} {
@@ -104,8 +104,8 @@ func TestConsumerOfAReusedNameSkipsNothing(t *testing.T) {
 	}
 }
 
-// A consumer whose new threshold moves it to the other folder is there once after a crash, and stays
-// away when it is deleted. [J-73]
+// A consumer whose new threshold moves it to the other directory exists once after a crash, and does not come
+// back once it is deleted. [J-73]
 func TestConsumerMovesOnceInACrash(t *testing.T) {
 	for from, to := range map[time.Duration]time.Duration{time.Minute: time.Hour, time.Hour: time.Minute} {
 		r := startWithUsedConsumer(t, true, from)
@@ -128,8 +128,8 @@ func TestConsumerMovesOnceInACrash(t *testing.T) {
 	}
 }
 
-// A killed server leaves what it has not synced to the next one. A client that asks again and is told
-// that its stream, consumer or message is there has it after a power cut, too. [J-60] [J-63]
+// A killed server leaves unsynced data to its successor. If a client retries and gets a success for its
+// stream, consumer or message, that survives a later power cut too. [J-60] [J-63]
 func TestPowerCutAfterAKill(t *testing.T) {
 	r := startRig(t, vfs.NewMem(), true)
 	defer r.stop()
@@ -155,7 +155,7 @@ func TestPowerCutAfterAKill(t *testing.T) {
 	}
 }
 
-// A consumer that a crash has kept from being deleted has its latest configuration. [J-73]
+// A consumer whose deletion was interrupted by a crash has its latest configuration. [J-73]
 func TestCrashBringsNoOldConfigurationBack(t *testing.T) {
 	for updates := range 2 {
 		r := startWithUsedConsumer(t, true, time.Hour)

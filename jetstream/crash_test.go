@@ -13,11 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// TestCrashUnderLoad: a client works with streams and consumers until the power
-// goes off or the server is killed at a random call to the disk, three times over.
-// Whatever became of what was not synced, all that was acknowledged is there afterwards, nothing is
-// there twice, what was confirmed as acknowledged is not delivered again, and no
-// sequence is given to another message. [J-60] [J-67] [J-71] [J-72] [J-73]
+// A client uses streams and consumers until a power cut or a kill at a random disk operation, three times
+// over. Whatever happens to unsynced data, every acknowledged message survives, none is duplicated, none is
+// redelivered after a confirmed acknowledgement, and no sequence is reused. [J-60] [J-67] [J-71] [J-72] [J-73]
 func TestCrashUnderLoad(t *testing.T) {
 	from, to := testutil.Seeds(120)
 	for seed := from; seed < to; seed++ {
@@ -27,7 +25,7 @@ func TestCrashUnderLoad(t *testing.T) {
 	}
 }
 
-// errPower is what every call to the disk gets once the power is off.
+// errPower is the error of every disk operation once the power is off.
 var errPower = errors.New("power is off")
 
 func crashUnderLoad(seed uint64) error {
@@ -54,9 +52,8 @@ func killOrCut(disk *vfs.Mem, rng *rand.Rand) *vfs.Mem {
 	return disk.Crash(rng)
 }
 
-// TestFaultUnderLoad: whichever call to the disk fails, once, while a client
-// works: what was acknowledged is there when the server is stopped and started
-// again, and nothing is there twice. [J-70]
+// Whichever disk operation fails once under load, every acknowledged message survives a restart, and none is
+// duplicated. [J-70]
 func TestFaultUnderLoad(t *testing.T) {
 	from, to := testutil.Seeds(40)
 	for call := 1; call <= int(to-from); call++ {
@@ -74,9 +71,9 @@ func TestFaultUnderLoad(t *testing.T) {
 	}
 }
 
-// TestFaultsThenCrash: a few calls to the disk fail in a row, so that what makes up for the first
-// failure fails too. The server is stopped, and the machine may lose power, three times over. All
-// that TestCrashUnderLoad asks still holds. [J-60] [J-70] [J-72]
+// Several disk operations fail in a row, so that the recovery from the first failure fails too. The server is
+// then stopped and may lose power, three times over. The guarantees of TestCrashUnderLoad still hold. [J-60]
+// [J-70] [J-72]
 func TestFaultsThenCrash(t *testing.T) {
 	from, to := testutil.Seeds(120)
 	for seed := from; seed < to; seed++ {
@@ -97,8 +94,8 @@ func TestFaultsThenCrash(t *testing.T) {
 	}
 }
 
-// live works until the disk fails at a call, or enough was done, and stops the server. The failure
-// lasts for a number of calls.
+// live runs the workload until the disk fails at the given call, or for a fixed number of steps, and stops the
+// server. The failure lasts for a number of calls.
 func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	faults := &vfs.Faults{FS: disk}
 	b, err := newBench(faults, nil)
@@ -121,7 +118,7 @@ func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	})
 	go func() {
 		<-off
-		b.stop() // what is answered by now is in the inboxes
+		b.stop() // all responses so far are in the inboxes
 		close(b.off)
 	}()
 	for range 60 {
@@ -140,7 +137,7 @@ func (l *ledger) live(disk vfs.FS, call, lasts int, cause error) error {
 	return err
 }
 
-// recovers starts again on what is left of the disk, compares, and stops.
+// recovers restarts on what is left of the disk, audits it, and stops.
 func (l *ledger) recovers(disk vfs.FS) error {
 	b, err := newBench(disk, nil)
 	if err != nil {

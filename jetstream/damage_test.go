@@ -12,10 +12,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The files beside the messages have a bit flipped at each byte, and are cut at each
-// length: the server starts all the same, and either everything is as it was, or the
-// rest is offline and reported, and its files are left alone. Damage in the messages
-// themselves is tested with the store. [J-66] [J-68]
+// Every metadata file has a bit flipped at each byte, and is truncated at each length. The server still
+// starts, and either nothing has changed, or the damaged part is offline and reported and its files are left
+// alone. Damaged messages are tested with the store. [J-66] [J-68]
 func TestDamagedAnywhere(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -43,8 +42,8 @@ func TestDamagedAnywhere(t *testing.T) {
 	}
 }
 
-// asBefore starts on a disk and compares what it serves with what was stored,
-// unless it says itself that it does not serve it.
+// asBefore starts on a disk and compares what it serves with what was stored, unless the server reports a
+// health problem.
 func asBefore(disk *vfs.Mem) error {
 	b, err := newBench(disk, nil)
 	if err != nil {
@@ -75,8 +74,8 @@ func asBefore(disk *vfs.Mem) error {
 	return nil
 }
 
-// Damage that is found at the start is told in the log, with its place and the
-// sequences that it has cost; the messages around it are there. [J-66]
+// Damage that is found at startup is logged with its offset and the lost sequences. The other messages
+// survive. [J-66]
 func TestDamageAtStart(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -101,8 +100,8 @@ func TestDamageAtStart(t *testing.T) {
 	if st := info.State; st.Lost == nil || !slices.Equal(st.Lost.Msgs, []uint64{2}) || st.Messages != 2 || st.LastSeq != 3 {
 		t.Errorf("state %+v, lost %+v", st, st.Lost)
 	}
-	if ill := b.engine.Health("", "", ""); len(ill) != 1 {
-		t.Errorf("health says %v", ill)
+	if problems := b.engine.Health("", "", ""); len(problems) != 1 {
+		t.Errorf("health says %v", problems)
 	}
 	for body, want := range map[string]string{`{"seq":1}`: "first", `{"seq":2}`: "", `{"seq":2,"next_by_subj":"a"}`: "third"} {
 		var m api.MsgGetResponse
@@ -110,7 +109,7 @@ func TestDamageAtStart(t *testing.T) {
 		if want == "" && code(err) != 10051 || want != "" && (err != nil || string(m.Message.Data) != want) {
 			t.Errorf("get %s: %v", body, err)
 		}
-		in := b.ask("$JS.API.DIRECT.GET.S", "", []byte(body))
+		in := b.request("$JS.API.DIRECT.GET.S", "", []byte(body))
 		if got, err := in.next(); err != nil || got.payload != want || want == "" && got.status() != "500 message is damaged on disk" {
 			t.Errorf("direct get %s: %+v, %v", body, got, err)
 		}
@@ -126,8 +125,8 @@ func TestDamageAtStart(t *testing.T) {
 		for _, when := range []string{"at once", "after a kill", "after a stop"} {
 			info, err := b.streamInfo("S")
 			must(t, err)
-			if ill := b.engine.Health("", "", ""); len(ill) > 0 || info.State.Lost != nil || info.State.LastSeq != 3 {
-				t.Errorf("%s, %s: health says %v, the stream %+v", seen.call, when, ill, info.State)
+			if problems := b.engine.Health("", "", ""); len(problems) > 0 || info.State.Lost != nil || info.State.LastSeq != 3 {
+				t.Errorf("%s, %s: health says %v, the stream %+v", seen.call, when, problems, info.State)
 			}
 			if when == "at once" {
 				after = after.Clone()
@@ -138,8 +137,8 @@ func TestDamageAtStart(t *testing.T) {
 	}
 }
 
-// When the newest value of a key is damaged, nobody is given the one before, until
-// there is another: at once, and after a restart. [J-66]
+// When the newest value of a key is damaged, a get fails rather than return the previous value, also after a
+// restart, until the key is written again. [J-66]
 func TestDamagedValue(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -172,7 +171,7 @@ func TestDamagedValue(t *testing.T) {
 	}
 	b = startBench(t, disk, nil)
 	if _, err := b.put("k.a", "another", "Nats-Expected-Last-Subject-Sequence", "2"); err != nil {
-		t.Errorf("who has the lost revision can go on from it: %v", err)
+		t.Errorf("a publish that expects the lost revision: %v", err)
 	}
 	if v, err := get(); v != "another" {
 		t.Errorf("%q, %v", v, err)

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A read of the last messages of subjects up to a time finds what there was then, and says so
-// if that was nothing. [jetstream-api.md 7]
+// A read of the last messages of subjects up to a time returns those that existed then, or 404 if there were
+// none. [jetstream-api.md 7]
 func TestLastMessagesUpToATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
@@ -33,7 +33,7 @@ func TestLastMessagesUpToATime(t *testing.T) {
 			{"a.*", time.Now().Add(time.Hour), []string{"", "", "204 EOB"}},
 			{"a.9", time.Now().Add(time.Hour), []string{"404 No Results"}},
 		} {
-			in := b.ask("$JS.API.DIRECT.GET.S", "", fmt.Appendf(nil, `{"multi_last":[%q],"up_to_time":%q}`, c.subject, c.upTo.Format(time.RFC3339Nano)))
+			in := b.request("$JS.API.DIRECT.GET.S", "", fmt.Appendf(nil, `{"multi_last":[%q],"up_to_time":%q}`, c.subject, c.upTo.Format(time.RFC3339Nano)))
 			for _, want := range c.want {
 				if m, err := in.next(); err != nil || m.status() != want {
 					t.Errorf("%s up to %v: %q, %v; want %q", c.subject, c.upTo, m.status(), err, want)
@@ -44,15 +44,15 @@ func TestLastMessagesUpToATime(t *testing.T) {
 	})
 }
 
-// A read up to a sequence that is still to come finds nothing, whatever the stream is kept on:
-// a copy that is behind is not to answer for one that is there. [jetstream-api.md 7]
-func TestLastMessagesUpToWhatIsToCome(t *testing.T) {
+// A read up to a future sequence finds nothing, on either storage: a lagging replica must not respond in place
+// of a current one. [jetstream-api.md 7]
+func TestLastMessagesUpToAFutureSequence(t *testing.T) {
 	for _, storage := range []string{"file", "memory"} {
 		b := startBench(t, vfs.NewMem(), nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "allow_direct": true, "storage": storage}))
 		fill(t, b, "a")
 		for upTo, want := range map[int]string{1: "", 2: "404 No Results"} {
-			in := b.ask("$JS.API.DIRECT.GET.S", "", fmt.Appendf(nil, `{"multi_last":["a"],"up_to_seq":%d}`, upTo))
+			in := b.request("$JS.API.DIRECT.GET.S", "", fmt.Appendf(nil, `{"multi_last":["a"],"up_to_seq":%d}`, upTo))
 			if m, err := in.next(); err != nil || m.status() != want {
 				t.Errorf("%s, up to %d: %q, %v; want %q", storage, upTo, m.status(), err, want)
 			}

@@ -23,9 +23,9 @@ func writeFile(t *testing.T, disk vfs.FS, name, text string) {
 	must(t, f.Close())
 }
 
-// What others have put beside midge's files, and among them, stays as it is: when a
-// stream is made, deleted and made again, when a consumer goes, when a restore fails,
-// and at each start. Health stays good and names it.
+// Files that others have put beside and among midge's stay untouched: when a stream is created, deleted and
+// recreated, when a consumer is deleted, when a restore fails, and at each start. Health reports them as
+// notices only.
 func TestOthersFilesStay(t *testing.T) {
 	disk := vfs.NewMem()
 	others := []string{
@@ -80,17 +80,17 @@ func TestOthersFilesStay(t *testing.T) {
 	if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != "again" {
 		t.Errorf("the message: %+v, %v", m, err)
 	}
-	ill := b.engine.Health("", "", "")
-	named := slices.ContainsFunc(ill, func(a api.HealthProblem) bool { return strings.Contains(a.Text, "APP/streams ") })
-	if !named || slices.ContainsFunc(ill, func(a api.HealthProblem) bool { return !a.Notice }) {
-		t.Errorf("health says %+v", ill)
+	problems := b.engine.Health("", "", "")
+	named := slices.ContainsFunc(problems, func(a api.HealthProblem) bool { return strings.Contains(a.Text, "APP/streams ") })
+	if !named || slices.ContainsFunc(problems, func(a api.HealthProblem) bool { return !a.Notice }) {
+		t.Errorf("health says %+v", problems)
 	}
 	b.stop()
 	same("after the end")
 }
 
-// Streams, consumers and accounts whose names differ in upper and lower case alone have
-// files of their own where the file system does not tell the names apart.
+// Streams, consumers and accounts whose names differ only in case get separate files on a case-insensitive
+// file system.
 func TestNamesThatFold(t *testing.T) {
 	disk := vfs.Folding{FS: vfs.NewMem()}
 	b := startBench(t, disk, nil)
@@ -104,12 +104,12 @@ func TestNamesThatFold(t *testing.T) {
 	for _, name := range []string{"app", "App"} {
 		must(t, b.engine.Enable(b.broker.Account(name), api.Unlimited, nil))
 	}
-	folders := map[string]bool{}
+	dirs := map[string]bool{}
 	for _, acc := range b.engine.accountList() {
-		folders[strings.ToLower(acc.directory())] = true
+		dirs[strings.ToLower(acc.directory())] = true
 	}
-	if len(folders) != 3 {
-		t.Errorf("three accounts are in %v", folders)
+	if len(dirs) != 3 {
+		t.Errorf("three accounts are in %v", dirs)
 	}
 	must(t, b.call("STREAM.DELETE.orders", nil, nil))
 	must(t, b.call("CONSUMER.DELETE.ORDERS.orders", nil, nil))
@@ -132,7 +132,7 @@ func TestNamesThatFold(t *testing.T) {
 	}
 }
 
-// Names of every length that a stream may have can be used and given back.
+// Streams with names of every valid length can be created and deleted.
 func TestLongNames(t *testing.T) {
 	dir := t.TempDir()
 	b := startBench(t, vfs.OS{}, func(o *Options) { o.Dir = dir })
@@ -152,9 +152,9 @@ func TestLongNames(t *testing.T) {
 	}
 }
 
-// A folder that somebody has copied is served once; one that was renamed is offline,
-// and its former name is reported.
-func TestCopiedFolders(t *testing.T) {
+// A directory that somebody has copied is served once; one that was renamed is offline, and its former name is
+// reported.
+func TestCopiedDirectories(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"s"}}))
@@ -165,8 +165,8 @@ func TestCopiedFolders(t *testing.T) {
 		}
 	}
 	b = startBench(t, disk, nil)
-	if ill := b.engine.Health("", "", ""); len(ill) != 1 || !ill[0].Notice || !strings.Contains(ill[0].Text, `S.backup is a copy of stream "S"`) {
-		t.Errorf("with a copy health says %+v", ill)
+	if problems := b.engine.Health("", "", ""); len(problems) != 1 || !problems[0].Notice || !strings.Contains(problems[0].Text, `S.backup is a copy of stream "S"`) {
+		t.Errorf("with a copy health says %+v", problems)
 	}
 	must(t, b.call("STREAM.DELETE.S", nil, nil))
 	b.stop()
@@ -176,15 +176,13 @@ func TestCopiedFolders(t *testing.T) {
 	}
 }
 
-// readOnlyDisk is a folder of another user's, such as a volume that a container of root has
-// written.
+// readOnlyDisk is a directory of another user's, such as a volume that a container of root has written.
 type readOnlyDisk struct{ vfs.FS }
 
 func (readOnlyDisk) Lock(string) (func() error, error) { return nil, fs.ErrPermission }
 
-// Whoever starts midge on a folder that it may not write to is told that, not that another server
-// uses it.
-func TestFolderOfAnotherUser(t *testing.T) {
+// A start on a directory without write permission fails with that reason, not with "in use".
+func TestDirectoryOfAnotherUser(t *testing.T) {
 	b, err := newBench(readOnlyDisk{vfs.NewMem()}, nil)
 	if err == nil || !strings.Contains(err.Error(), "has to be allowed to write there") || strings.Contains(err.Error(), "in use") {
 		t.Errorf("the start ends with %v", err)
@@ -192,9 +190,9 @@ func TestFolderOfAnotherUser(t *testing.T) {
 	b.stop()
 }
 
-// An account's folder that midge may not read is named by health, which stays good: there may
-// be streams in it, which are not served.
-func TestUnreadableFolderIsNamed(t *testing.T) {
+// An account's directory that midge may not read is reported as a health notice: there may be streams in it,
+// which are not served.
+func TestUnreadableDirectoryIsReported(t *testing.T) {
 	disk := &vfs.Faults{FS: vfs.NewMem(), Hook: vfs.FailNth(vfs.OpList, "APP", 1, true, fs.ErrPermission)}
 	b := startBench(t, disk, nil)
 	if list := b.engine.Health("", "", ""); len(list) != 1 || !list[0].Notice || !strings.Contains(list[0].Text, "APP cannot be listed") {

@@ -12,13 +12,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// change is a call of the API, with a check of what a restarted server shows once it has succeeded.
+// change is an API request, with a check of what a restarted server shows once it has succeeded.
 type change struct {
 	call  func(r rig) error
 	holds func(r rig) bool
 }
 
-// changes are calls for the rig of startWithUsedConsumer.
+// changes are requests for the rig of startWithUsedConsumer.
 var changes = map[string]change{
 	"delete the consumer": {
 		func(r rig) error { return r.call("CONSUMER.DELETE.S.C", nil, nil) },
@@ -59,8 +59,8 @@ func (r rig) describeStream(text string) error {
 	return r.call("STREAM.UPDATE.S", streamConfig{"name": "S", "subjects": []string{"a"}, "description": text}, nil)
 }
 
-// A change that is answered with success holds after a restart, at whichever call to the disk a few of
-// them fail, and also if it is the client's second try. A consumer that is still there has its position. [J-60] [J-70]
+// A change that was reported as successful survives a restart, wherever a few disk operations fail, and also
+// if it was the client's retry. A consumer that still exists keeps its position. [J-60] [J-70]
 func TestSuccessHoldsAfterAFault(t *testing.T) {
 	first := startWithUsedConsumer(t, true, time.Hour)
 	must(t, first.createNamed(2*time.Hour)) // there are two generations of everything
@@ -98,8 +98,8 @@ func TestSuccessHoldsAfterAFault(t *testing.T) {
 	}
 }
 
-// A full disk refuses a message, and then fails to undo it, too. A client that tries again is told that the
-// message is stored only if it is. A stream that cannot go on is not healthy. [J-23] [J-70]
+// A write fails on a full disk, and so does its rollback. A retry is acknowledged only if the message is
+// stored. A stream that cannot continue is unhealthy. [J-23] [J-70]
 func TestRefusedMessageIsNoDuplicate(t *testing.T) {
 	for name, failing := range map[string][]vfs.Op{
 		"the files cannot be read again": {vfs.OpWrite, vfs.OpList},
@@ -116,25 +116,25 @@ func TestRefusedMessageIsNoDuplicate(t *testing.T) {
 			}
 			return nil
 		})
-		var asked []*inboxOf
+		var asked []*inbox
 		for range 2 {
-			asked = append(asked, r.ask("a", headerBlock("Nats-Msg-Id", "x"), []byte("text")))
+			asked = append(asked, r.request("a", headerBlock("Nats-Msg-Id", "x"), []byte("text")))
 			_ = r.engine.account("APP").stream("S").Inspect(func() {}) // its turn is over
 		}
 		for try, in := range asked {
 			if m, ok := in.poll(); ok && !strings.Contains(m.payload, `"error"`) {
-				t.Errorf("%s: try %d is answered with %s", name, try, m.payload)
+				t.Errorf("%s: try %d gets the response %s", name, try, m.payload)
 			}
 		}
-		if ill, final := r.engine.Health("", "", ""), failing[0] == vfs.OpSync; final != (len(ill) > 0) {
-			t.Errorf("%s: health says %v", name, ill)
+		if problems, final := r.engine.Health("", "", ""), failing[0] == vfs.OpSync; final != (len(problems) > 0) {
+			t.Errorf("%s: health says %v", name, problems)
 		}
 		r.stop()
 	}
 }
 
-// A server that could not sync a folder does not tell the next one that all is synced. [J-63]
-func TestStopAfterAFolderWasNotSynced(t *testing.T) {
+// A server that could not sync a directory does not record a clean shutdown. [J-63]
+func TestStopAfterADirectoryWasNotSynced(t *testing.T) {
 	r := startRig(t, vfs.NewMem(), true)
 	must(t, r.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	r.faults.SetHook(vfs.FailNth(vfs.OpSyncDir, "consumers", 1, false, syscall.EMFILE))
@@ -169,14 +169,14 @@ func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 		must(t, err)
 		replies[name] = got[0].reply
 	}
-	_, err := first.ask(replies["A"], "", nil).next()
+	_, err := first.request(replies["A"], "", nil).next()
 	must(t, err)
 	first.stop()
 	for nth, reached := 1, true; reached; nth++ {
 		r := startRig(t, first.disk.Clone(), true)
 		at := r.faults.Calls() + nth
 		r.faults.SetHook(vfs.FailCall(at, vfs.ErrIO))
-		in := r.ask(replies["B"], "", nil)
+		in := r.request(replies["B"], "", nil)
 		_ = r.engine.account("APP").stream("S").Inspect(func() {}) // its turn is over
 		reached = r.faults.Calls() >= at
 		r.faults.SetHook(nil)
@@ -191,11 +191,12 @@ func TestAcknowledgedMessageLeavesInSpiteOfAFault(t *testing.T) {
 	}
 }
 
-// A server that is short of descriptors while it starts does not store a message twice: the stream knows
-// its ids, or waits for the next start. One id is saved, its message being gone; the others are not. [J-23]
+// A server that is short of descriptors while it starts does not store a message twice: either the stream has
+// all its message IDs, or it stays offline until the next start. One ID is in the saved state, since its
+// message was purged; the others are only in their messages. [J-23]
 func TestShortageAtStartLosesNoID(t *testing.T) {
-	publish := func(r rig, id string) (answer string) {
-		in := r.ask("a", headerBlock("Nats-Msg-Id", id), []byte("text"))
+	publish := func(r rig, id string) (response string) {
+		in := r.request("a", headerBlock("Nats-Msg-Id", id), []byte("text"))
 		m, err := in.next()
 		must(t, err)
 		return m.payload
@@ -223,8 +224,8 @@ func TestShortageAtStartLosesNoID(t *testing.T) {
 			r = startRig(t, disk, true)
 		}
 		for _, id := range []string{"saved", "stored", "last"} {
-			if answer := publish(r, id); !strings.Contains(answer, "duplicate") {
-				t.Errorf("shortage at call %d: the id %q is answered with %s", nth, id, answer)
+			if response := publish(r, id); !strings.Contains(response, "duplicate") {
+				t.Errorf("shortage at call %d: the id %q gets the response %s", nth, id, response)
 			}
 		}
 		r.stop()

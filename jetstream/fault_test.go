@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// code returns the number of an error of the API, 0 for none.
+// code returns the code of an API error, 0 for none.
 func code(err error) uint16 {
 	var e *api.Error
 	if errors.As(err, &e) {
@@ -24,10 +24,9 @@ func code(err error) uint16 {
 	return 0
 }
 
-// A full disk refuses what it has no room for, whatever write it is that does
-// not fit, and the stream goes on when there is room again: nothing that was
-// refused is there, nothing that was acknowledged is missing, an id that was
-// refused may be used again, and consumers deliver everything. [J-70]
+// Whichever write fails on a full disk, the message is refused, and the stream continues when there is space
+// again. No refused message is stored, no acknowledged one is missing, the ID of a refused one can be reused,
+// and consumers deliver everything. [J-70]
 func TestFullDisk(t *testing.T) {
 	for nth := range 12 {
 		disk := vfs.NewMem()
@@ -68,11 +67,11 @@ func TestFullDisk(t *testing.T) {
 			text := fmt.Sprint(i)
 			a, err := b.put("a", text, "Nats-Msg-Id", text)
 			if err != nil || a.Duplicate != kept[text] {
-				t.Fatalf("full at call %d, with room again: message %s: %+v, %v", nth, text, a, err)
+				t.Fatalf("full at call %d, with space again: message %s: %+v, %v", nth, text, a, err)
 			}
 		}
-		if ill := b.engine.Health("", "", ""); len(ill) > 0 {
-			t.Errorf("full at call %d, with room again: %v", nth, ill)
+		if problems := b.engine.Health("", "", ""); len(problems) > 0 {
+			t.Errorf("full at call %d, with space again: %v", nth, problems)
 		}
 		got := map[string]bool{}
 		info, err := b.consumerInfo("S", "C")
@@ -93,8 +92,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// In one turn a message and its repetition do not fit: neither is said to be
-// stored. [J-70] [J-23]
+// A message and its duplicate arrive in one turn on a full disk: neither is acknowledged. [J-70] [J-23]
 func TestFullDiskDuplicate(t *testing.T) {
 	faults := &vfs.Faults{FS: vfs.NewMem()}
 	b := startBench(t, faults, nil)
@@ -108,22 +106,22 @@ func TestFullDiskDuplicate(t *testing.T) {
 		}
 		return nil
 	})
-	var asked [2]*inboxOf
+	var asked [2]*inbox
 	err = s.Call(func() { // while the stream is busy here, both get into its next turn
 		for i := range asked {
-			asked[i] = b.ask("a", headerBlock("Nats-Msg-Id", "x"), []byte("x"))
+			asked[i] = b.request("a", headerBlock("Nats-Msg-Id", "x"), []byte("x"))
 		}
 	})
 	must(t, err)
 	for i := range asked {
 		if a, err := asked[i].ack(); code(err) != 10023 && code(err) != 10077 {
-			t.Errorf("answer %d: %+v, %v", i, a, err)
+			t.Errorf("response %d: %+v, %v", i, a, err)
 		}
 	}
 }
 
-// After an error of the disk nothing is acknowledged, health says why, what is
-// there can be read, and the stream can be deleted. [J-70]
+// After a disk error nothing is acknowledged, health reports why, stored messages can be read, and the stream
+// can be deleted. [J-70]
 func TestFailingDisk(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync} {
 		faults := &vfs.Faults{FS: vfs.NewMem()}
@@ -134,22 +132,22 @@ func TestFailingDisk(t *testing.T) {
 		must(t, err)
 		got, err := b.fetch("S", "C", 1)
 		must(t, err)
-		faults.SetHook(vfs.FailNth(op, "", 1, false, vfs.ErrIO)) // once: the disk seems well again
-		lost, confirm := b.ask("a", "", []byte("two")), b.ask(got[0].reply, "", nil)
+		faults.SetHook(vfs.FailNth(op, "", 1, false, vfs.ErrIO)) // once: the disk seems healthy again
+		lost, confirm := b.request("a", "", []byte("two")), b.request(got[0].reply, "", nil)
 		for s := b.engine.account("APP").stream("S"); len(s.HealthProblems()) == 0; {
 			runtime.Gosched()
 		}
 		if a, err := b.put("a", "three"); code(err) != 10023 {
-			t.Errorf("%s: a publish after the error is answered with %+v, %v", op, a, err)
+			t.Errorf("%s: a publish after the error gets the response %+v, %v", op, a, err)
 		}
 		if m, ok := lost.poll(); ok {
-			t.Errorf("%s: what is not known to be stored is answered with %q", op, m.payload)
+			t.Errorf("%s: what is not known to be stored gets the response %q", op, m.payload)
 		}
 		if _, ok := confirm.poll(); ok {
 			t.Errorf("%s: an acknowledgement is confirmed that is not on disk", op)
 		}
-		if ill := b.engine.Health("", "", ""); len(ill) != 1 || !strings.Contains(ill[0].Text, "read only") {
-			t.Errorf("%s: health says %v", op, ill)
+		if problems := b.engine.Health("", "", ""); len(problems) != 1 || !strings.Contains(problems[0].Text, "read only") {
+			t.Errorf("%s: health says %v", op, problems)
 		}
 		var m api.MsgGetResponse
 		if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": 1}, &m); err != nil || string(m.Message.Data) != "one" {
@@ -186,13 +184,13 @@ func TestAsyncIsSynced(t *testing.T) {
 	must(t, err)
 	select {
 	case <-synced:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Error("what is acknowledged is not synced")
 	}
 }
 
-// Stream info and /jsz say what an acknowledgement is worth, and until when all of
-// them are on disk. [J-62]
+// Stream info and /jsz show the sync level, and the time up to which all acknowledged messages are on disk.
+// [J-62]
 func TestSyncIsShown(t *testing.T) {
 	for level, always := range map[string]bool{"always": true, "interval": false} {
 		b := startBench(t, vfs.NewMem(), func(o *Options) { o.SyncAlways, o.SyncInterval = always, time.Hour })
@@ -217,8 +215,8 @@ func TestSyncIsShown(t *testing.T) {
 	}
 }
 
-// After a power cut a mirror goes on copying where it ends. Sequences that may have
-// been acknowledged and lost are its origin's to give, so none is left out. [J-92]
+// After a power cut a mirror resumes at its last stored message. It skips no sequences for messages that it
+// may have lost, since its origin assigns them. [J-92]
 func TestMirrorAfterPowerCut(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, func(o *Options) { o.SyncInterval = time.Millisecond })
@@ -242,10 +240,10 @@ func TestMirrorAfterPowerCut(t *testing.T) {
 	})
 }
 
-// await waits for what a stream's info has to say.
+// await waits until a stream's info satisfies done.
 func (b *bench) await(t *testing.T, stream string, done func(*api.StreamInfo) bool) {
 	t.Helper()
-	for late := time.Now().Add(patience); ; runtime.Gosched() {
+	for late := time.Now().Add(waitTimeout); ; runtime.Gosched() {
 		info, err := b.streamInfo(stream)
 		must(t, err)
 		if done(info) {
@@ -289,9 +287,8 @@ func flip(t *testing.T, disk *vfs.Mem, name string, both bool) {
 	}
 }
 
-// A stream whose configuration cannot be read is offline and says so to all who
-// ask and to those who publish; its messages stay. With one good generation it
-// is served. [J-68]
+// A stream whose configuration cannot be read is offline: requests and publishes fail with the reason, and its
+// messages stay. With one good generation it is served. [J-68]
 func TestDamagedStreamMeta(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -330,8 +327,8 @@ func TestDamagedStreamMeta(t *testing.T) {
 	if err := b.createStream(cfg); code(err) != 10194 {
 		t.Errorf("create in its place: %v", err)
 	}
-	if ill := b.engine.Health("", "", ""); len(ill) != 1 || ill[0].Stream != "S" {
-		t.Errorf("health says %v", ill)
+	if problems := b.engine.Health("", "", ""); len(problems) != 1 || problems[0].Stream != "S" {
+		t.Errorf("health says %v", problems)
 	}
 	b.stop()
 	for _, file := range both.Files() { // the good configuration, put back
@@ -348,8 +345,8 @@ func TestDamagedStreamMeta(t *testing.T) {
 	}
 }
 
-// A consumer whose configuration cannot be read is offline and says so; an
-// interest stream keeps everything for it. [J-68]
+// A consumer whose configuration cannot be read is offline and reports that; an interest stream keeps
+// everything for it. [J-68]
 func TestDamagedConsumerMeta(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -371,8 +368,8 @@ func TestDamagedConsumerMeta(t *testing.T) {
 	if info, err := b.streamInfo("S"); err != nil || info.State.Messages != 2 {
 		t.Errorf("%d messages, %v", info.State.Messages, err)
 	}
-	if ill := b.engine.Health("", "", ""); len(ill) != 1 || ill[0].Consumer != "C" {
-		t.Errorf("health says %v", ill)
+	if problems := b.engine.Health("", "", ""); len(problems) != 1 || problems[0].Consumer != "C" {
+		t.Errorf("health says %v", problems)
 	}
 }
 
@@ -401,37 +398,36 @@ func TestUpdateUnderLoad(t *testing.T) {
 	}
 }
 
-// While a disk stalls, publishers wait for their acknowledgements. What waits
-// for the stream is bounded: more is refused, and the process does not grow. When
-// the disk goes on, everything that was not refused is stored.
+// While a disk stalls, publishers wait for their acknowledgements. The stream's queue is bounded: more is
+// refused, and the process does not grow. When the disk recovers, everything that was not refused is stored.
 func TestStalledDisk(t *testing.T) {
 	faults := &vfs.Faults{FS: vfs.NewMem()}
 	b := startBench(t, faults, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-	goOn, stalled := make(chan struct{}), make(chan struct{}, 1)
+	resume, stalled := make(chan struct{}), make(chan struct{}, 1)
 	faults.SetHook(func(_ int, op vfs.Op, name string) error {
 		if op == vfs.OpSync && strings.Contains(name, ".seg") {
 			select {
 			case stalled <- struct{}{}:
 			default:
 			}
-			<-goOn
+			<-resume
 		}
 		return nil
 	})
-	waiting := []*inboxOf{b.ask("a", "", []byte("first"))}
+	waiting := []*inbox{b.request("a", "", []byte("first"))}
 	<-stalled
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	payload := make([]byte, 256<<10)
 	for refused := false; !refused; {
-		in := b.ask("a", "", payload)
+		in := b.request("a", "", payload)
 		m, ok := in.poll()
 		if refused = ok; !refused {
 			waiting = append(waiting, in)
 		} else if !strings.HasPrefix(m.status(), "429") {
-			t.Fatalf("answered %q %s while the disk stalls", m.status(), m.payload)
+			t.Fatalf("got %q %s while the disk stalls", m.status(), m.payload)
 		}
 	}
 	runtime.GC()
@@ -439,7 +435,7 @@ func TestStalledDisk(t *testing.T) {
 	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > defaultMaxBufferedBytes+defaultMaxBufferedBytes/8 {
 		t.Errorf("%d messages that wait use %d MB", len(waiting), grown>>20)
 	}
-	close(goOn)
+	close(resume)
 	for i, in := range waiting {
 		if a, err := in.ack(); err != nil || a.Seq != uint64(i+1) {
 			t.Fatalf("message %d: sequence %d, %v", i+1, a.Seq, err)
@@ -447,8 +443,7 @@ func TestStalledDisk(t *testing.T) {
 	}
 }
 
-// Streams that were busy and are quiet now hold next to no memory: a server may have
-// thousands of them.
+// Streams that were busy and are idle now hold almost no memory: a server may have thousands of them.
 func TestQuietStreams(t *testing.T) {
 	const streams, messages, size = 20, 64, 64 << 10
 	b := startBench(t, vfs.OS{}, func(o *Options) { o.Dir = t.TempDir() })
@@ -464,9 +459,9 @@ func TestQuietStreams(t *testing.T) {
 	before := held()
 	payload := make([]byte, size)
 	for i := range streams {
-		var waiting [messages]*inboxOf
+		var waiting [messages]*inbox
 		for k := range waiting {
-			waiting[k] = b.ask(fmt.Sprint("a.", i), "", payload)
+			waiting[k] = b.request(fmt.Sprint("a.", i), "", payload)
 		}
 		for _, in := range waiting {
 			_, err := in.ack()
@@ -475,7 +470,7 @@ func TestQuietStreams(t *testing.T) {
 	}
 	t.Logf("%d KB for each stream when it was busy", (held()-before)/streams>>10)
 	const quiet = 64 << 10
-	for late := time.Now().Add(patience); held()-before > streams*quiet; {
+	for late := time.Now().Add(waitTimeout); held()-before > streams*quiet; {
 		if time.Now().After(late) {
 			t.Fatalf("%d KB for each stream, want %d", (held()-before)/streams>>10, quiet>>10)
 		}

@@ -54,8 +54,8 @@ func FuzzPublishHeaders(f *testing.F) {
 	})
 }
 
-// A schedule that is accepted fires in the future, and goes on: a pattern that
-// fires without end at one moment would never let the stream go.
+// A valid schedule always fires strictly later than before: a pattern that fired endlessly at one instant
+// would block the stream.
 func FuzzSchedule(f *testing.F) {
 	for _, s := range []string{"@at 2030-01-01T00:00:00Z", "@every 1s", "@every 1ns", "0 0 0 1 1 *", "@daily", "*/5 * * * * *", "0 0 30 2 *", "TZ=UTC 0 0 * * * *"} {
 		f.Add(s, []byte(nil))
@@ -100,7 +100,7 @@ func (e *archiveEntry) append(b []byte) []byte {
 	return append(append(b, e.name...), e.payload...)
 }
 
-// archive makes a snapshot of entries.
+// archive returns a backup archive with the given entries.
 func archive(magic string, entries ...archiveEntry) []byte {
 	var b bytes.Buffer
 	w := s2.NewWriter(&b)
@@ -124,18 +124,18 @@ func (b *bench) restoreFrom(name string, data []byte) error {
 	}
 	for len(data) > 0 {
 		n := min(len(data), 64<<10)
-		in := b.ask(resp.DeliverSubject, "", data[:n])
+		in := b.request(resp.DeliverSubject, "", data[:n])
 		if a, err := in.ack(); err != nil || a.Stream != "" {
-			return err // it has seen enough
+			return err // the server has ended the restore
 		}
 		data = data[n:]
 	}
-	_, err = b.ask(resp.DeliverSubject, "", nil).ack()
+	_, err = b.request(resp.DeliverSubject, "", nil).ack()
 	return err
 }
 
-// A snapshot from a stranger cannot write elsewhere than into its stream, fill
-// the memory, or leave half a stream behind. [J-121]
+// An untrusted archive cannot write outside its stream, exhaust the memory, or leave half a stream behind.
+// [J-121]
 func TestHostileArchives(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -171,7 +171,7 @@ func TestHostileArchives(t *testing.T) {
 		if err := b.restoreFrom("S", data); err == nil {
 			t.Errorf("%s: restored", what)
 		} else if errors.Is(err, errSilent) {
-			t.Errorf("%s: no answer", what)
+			t.Errorf("%s: no response", what)
 		}
 		if _, err := b.streamInfo("S"); code(err) != 10059 {
 			t.Errorf("%s: the stream is there: %v", what, err)

@@ -6,7 +6,7 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 	const mb = 1 << 20
 	var g garbageCollector
 	var allocated uint64
-	// releases looks ten times. Each release leaves live bytes.
+	// releases takes ten samples. Each release leaves live bytes.
 	releases := func(perLook, held, live uint64) (n int) {
 		for range 10 {
 			if allocated += perLook; g.isDue(allocated, held) {

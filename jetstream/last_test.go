@@ -14,7 +14,7 @@ func lastOnes(filters ...string) map[string]any {
 	return map[string]any{"durable_name": "C", "ack_policy": "explicit", "deliver_policy": "last_per_subject", "filter_subjects": filters}
 }
 
-// fetchAll checks what a consumer still has to deliver: as many as it says, and which.
+// fetchAll checks a consumer's pending count, and the sequences that it then delivers.
 func fetchAll(t *testing.T, b *bench, when string, want ...uint64) {
 	t.Helper()
 	info, err := b.consumerInfo("S", "C")
@@ -33,9 +33,8 @@ func fetchAll(t *testing.T, b *bench, when string, want ...uint64) {
 	}
 }
 
-// Messages that are removed before they were delivered are not counted as pending any
-// more, however they were removed: clients take the count for the end of what there
-// was. [J-36]
+// Messages that are removed before they were delivered are not counted as pending any more, however they were
+// removed: clients use the count to detect the end of the initial values. [J-36]
 func TestRemovedLastMessagesAreNotPending(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -65,8 +64,8 @@ func TestRemovedLastMessagesAreNotPending(t *testing.T) {
 	}
 }
 
-// A reset delivers the last messages as they are now, behind what was acknowledged, also
-// when the server is started again in between. [J-105]
+// A reset delivers the last messages as they are now, above the ack floor, even if the server restarts in
+// between. [J-105]
 func TestResetToLastMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -87,7 +86,7 @@ func TestResetToLastMessages(t *testing.T) {
 	fetchAll(t, b, "after a reset and a restart", 5, 6, 7)
 }
 
-// Other filters count for what is still to be delivered. [J-32]
+// Updated filters apply to the messages that are still to be delivered. [J-32]
 func TestOtherFiltersOfLastMessages(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k.*"}}))

@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// ledger is what a client of one stream knows: what it was promised, and what
-// it has asked for without an answer, which may have happened or not.
+// ledger is a client's record of one stream: what was acknowledged ("promised"), and the requests without a
+// response, which may or may not have taken effect.
 type ledger struct {
 	rng       *rand.Rand
 	bench     *bench
@@ -24,11 +24,11 @@ type ledger struct {
 
 	stored  map[uint64]fact         // promised messages that nobody has asked to remove
 	given   map[uint64]string       // sequence -> payload of all that was ever promised
-	loose   map[string]fact         // by payload: published without an answer
-	batches [][]string              // payloads of atomic batches without an answer
-	removal func(uint64, fact) bool // a removal without an answer, nil for none
+	loose   map[string]fact         // by payload: published without a response
+	batches [][]string              // payloads of atomic batches without a response
+	removal func(uint64, fact) bool // a removal without a response, nil for none
 	cursors map[string]*cursor
-	waiting []func() error // takes the answers of the step that is going on
+	waiting []func() error // collect the responses of the current step
 }
 
 // fact is one message as it was published.
@@ -36,10 +36,10 @@ type fact struct{ subject, payload, id string }
 
 // cursor is what is known of one consumer.
 type cursor struct {
-	promised, doubtful bool // created; or asked to be, or to be deleted
-	held               []message
-	done               map[uint64]bool // acknowledged, and that was confirmed
-	tried              map[uint64]bool // acknowledged without an answer
+	promised, unresolved bool // its creation was confirmed; a create or delete has had no response
+	held                 []message
+	done                 map[uint64]bool // acknowledged, and that was confirmed
+	tried                map[uint64]bool // acknowledged without a response
 }
 
 func newLedger(rng *rand.Rand, retention string) *ledger {
@@ -53,8 +53,8 @@ func newLedger(rng *rand.Rand, retention string) *ledger {
 	return l
 }
 
-// step does something and waits for the answers. errOff says that the power
-// went off meanwhile.
+// step performs a random operation and waits for the responses. It returns errOff if the power went off
+// meanwhile.
 func (l *ledger) step() error {
 	if err := l.prepare(); err != nil {
 		return err
@@ -76,8 +76,7 @@ func (l *ledger) step() error {
 	return l.settle()
 }
 
-// settle takes the answers that are there; those that are missing when the power
-// is off leave things open.
+// settle collects the responses. An operation whose response is missing at a power cut stays unresolved.
 func (l *ledger) settle() error {
 	var off error
 	for len(l.waiting) > 0 {
@@ -92,10 +91,10 @@ func (l *ledger) settle() error {
 	return off
 }
 
-// after has something done with the answers.
+// after queues a function that collects a response.
 func (l *ledger) after(fn func() error) { l.waiting = append(l.waiting, fn) }
 
-// prepare makes the stream and the consumers, unless they are there.
+// prepare creates the stream and the consumers, unless they exist.
 func (l *ledger) prepare() error {
 	if !l.created {
 		err := l.bench.createStream(streamConfig{
@@ -111,7 +110,7 @@ func (l *ledger) prepare() error {
 		if c.promised {
 			continue
 		}
-		c.doubtful = true
+		c.unresolved = true
 		if err := l.bench.createConsumer("S", map[string]any{"durable_name": name, "ack_policy": "explicit", "max_ack_pending": -1}); err != nil {
 			return err
 		}
@@ -125,12 +124,12 @@ func (l *ledger) fact() fact {
 	return fact{subject: fmt.Sprintf("s.%d", l.rng.IntN(4)), payload: fmt.Sprintf("m%d%s", l.count, strings.Repeat(".", l.rng.IntN(300)))}
 }
 
-// publish sends a message and notes what comes of it.
+// publish sends a message and records the outcome.
 func (l *ledger) publish(f fact, header ...string) {
 	if f.id != "" {
 		header = append(header, "Nats-Msg-Id", f.id)
 	}
-	in := l.bench.ask(f.subject, headerBlock(header...), []byte(f.payload))
+	in := l.bench.request(f.subject, headerBlock(header...), []byte(f.payload))
 	l.loose[f.payload] = f
 	l.after(func() error {
 		a, err := in.ack()
@@ -174,7 +173,7 @@ func (l *ledger) burst() {
 
 // refused publishes what must not be stored.
 func (l *ledger) refused(f fact, header ...string) {
-	in := l.bench.ask(f.subject, headerBlock(header...), []byte(f.payload))
+	in := l.bench.request(f.subject, headerBlock(header...), []byte(f.payload))
 	l.after(func() error {
 		_, err := in.ack()
 		if err == nil {
@@ -192,14 +191,14 @@ func isAPIError(err error) bool {
 	return errors.As(err, &e)
 }
 
-// again publishes messages once more that have an id and are stored.
+// again republishes stored messages that have an ID, and expects duplicates.
 func (l *ledger) again(limit int) {
 	for _, seq := range slices.Sorted(maps.Keys(l.stored)) {
 		f := l.stored[seq]
 		if f.id == "" || l.rng.IntN(4) == 0 {
 			continue
 		}
-		in := l.bench.ask(f.subject, headerBlock("Nats-Msg-Id", f.id), []byte(f.payload))
+		in := l.bench.request(f.subject, headerBlock("Nats-Msg-Id", f.id), []byte(f.payload))
 		l.after(func() error {
 			a, err := in.ack()
 			if err == nil && (!a.Duplicate || a.Seq != seq) {
@@ -219,13 +218,13 @@ func (l *ledger) batch() {
 	id := fmt.Sprintf("b%d", l.count)
 	var all []fact
 	var payloads []string
-	var in *inboxOf
+	var in *inbox
 	for i := range n {
 		f := l.fact()
 		h := []string{"Nats-Batch-Id", id, "Nats-Batch-Sequence", fmt.Sprint(i + 1)}
 		if i == n-1 {
 			h = append(h, "Nats-Batch-Commit", "1")
-			in = l.bench.ask(f.subject, headerBlock(h...), []byte(f.payload))
+			in = l.bench.request(f.subject, headerBlock(h...), []byte(f.payload))
 		} else {
 			l.bench.send(f.subject, "", headerBlock(h...), []byte(f.payload))
 		}
@@ -266,19 +265,19 @@ func (l *ledger) remove() {
 			}
 		}
 		of = of[:max(len(of)-keep, 0)]
-		l.asks("STREAM.PURGE.S", map[string]any{"filter": subj, "keep": keep}, func(seq uint64, _ fact) bool { return slices.Contains(of, seq) })
+		l.requestRemoval("STREAM.PURGE.S", map[string]any{"filter": subj, "keep": keep}, func(seq uint64, _ fact) bool { return slices.Contains(of, seq) })
 	case k == 1:
-		l.asks("STREAM.PURGE.S", map[string]any{"seq": at}, func(seq uint64, _ fact) bool { return seq < at })
+		l.requestRemoval("STREAM.PURGE.S", map[string]any{"seq": at}, func(seq uint64, _ fact) bool { return seq < at })
 	default:
 		if l.mayBeGone(at, false) {
 			return
 		}
-		l.asks("STREAM.MSG.DELETE.S", map[string]any{"seq": at, "no_erase": l.rng.IntN(2) == 0}, func(seq uint64, _ fact) bool { return seq == at })
+		l.requestRemoval("STREAM.MSG.DELETE.S", map[string]any{"seq": at, "no_erase": l.rng.IntN(2) == 0}, func(seq uint64, _ fact) bool { return seq == at })
 	}
 }
 
-// asks makes a call that removes messages.
-func (l *ledger) asks(subj string, body any, which func(uint64, fact) bool) {
+// requestRemoval sends a request that removes messages.
+func (l *ledger) requestRemoval(subj string, body any, which func(uint64, fact) bool) {
 	l.removal = which
 	l.after(func() error {
 		if err := l.bench.call(subj, body, nil); err != nil {
@@ -289,7 +288,7 @@ func (l *ledger) asks(subj string, body any, which func(uint64, fact) bool) {
 	})
 }
 
-// removed notes that what was asked to go is gone.
+// removed records that the requested removal has happened.
 func (l *ledger) removed() {
 	maps.DeleteFunc(l.stored, l.removal)
 	l.removal = nil
@@ -308,10 +307,10 @@ func (l *ledger) rollup() {
 	})
 }
 
-// replaceConsumer deletes a consumer; the next step makes it again.
+// replaceConsumer deletes a consumer; the next step recreates it.
 func (l *ledger) replaceConsumer() error {
 	c := l.cursors["C2"]
-	c.doubtful = true
+	c.unresolved = true
 	if err := l.bench.call("CONSUMER.DELETE.S.C2", nil, nil); err != nil {
 		return err
 	}
@@ -319,7 +318,7 @@ func (l *ledger) replaceConsumer() error {
 	return nil
 }
 
-// consume takes messages and answers some of them.
+// consume fetches messages and acknowledges some of them.
 func (l *ledger) consume() error {
 	names := slices.Sorted(maps.Keys(l.cursors))
 	name := names[l.rng.IntN(len(names))]
@@ -342,13 +341,13 @@ func (l *ledger) consume() error {
 		i := l.rng.IntN(len(c.held))
 		m := c.held[i]
 		c.held = slices.Delete(c.held, i, i+1)
-		l.answer(c, &m)
+		l.acknowledge(c, &m)
 	}
 	return l.settle()
 }
 
-// answer acknowledges a message in some way, or asks for it again.
-func (l *ledger) answer(c *cursor, m *message) {
+// acknowledge sends a random kind of acknowledgement for a message.
+func (l *ledger) acknowledge(c *cursor, m *message) {
 	switch l.rng.IntN(8) {
 	case 0:
 		l.bench.send(m.reply, "", "", []byte("-NAK"))
@@ -360,7 +359,7 @@ func (l *ledger) answer(c *cursor, m *message) {
 		l.bench.send(m.reply, "", "", nil)
 	default:
 		c.tried[m.seq()] = true
-		in := l.bench.ask(m.reply, "", []byte("+ACK"))
+		in := l.bench.request(m.reply, "", []byte("+ACK"))
 		l.after(func() error {
 			_, err := in.ack()
 			if err == nil {
@@ -371,7 +370,7 @@ func (l *ledger) answer(c *cursor, m *message) {
 	}
 }
 
-// found is what is there after a restart.
+// found is the stream's messages after a restart, by sequence.
 type found map[uint64]store.Record
 
 // read reads the stream, and the consumers' states.
@@ -397,10 +396,10 @@ func (l *ledger) read(s *stream.Stream) (found, map[string]store.ConsumerState, 
 	return all, states, last, errors.Join(err, failed)
 }
 
-// audit compares what is there with what was promised, and goes on from it.
+// audit compares the recovered state with what was promised, and makes it the ledger's new baseline.
 func (l *ledger) audit() error {
-	if ill := l.bench.engine.Health("", "", ""); len(ill) > 0 {
-		return fmt.Errorf("not healthy: %v", ill)
+	if problems := l.bench.engine.Health("", "", ""); len(problems) > 0 {
+		return fmt.Errorf("not healthy: %v", problems)
 	}
 	s := l.bench.engine.account("APP").stream("S")
 	if s == nil {
@@ -507,15 +506,15 @@ func (l *ledger) auditConsumers(all found, states map[string]store.ConsumerState
 	for name, c := range l.cursors {
 		st, ok := states[name]
 		if !ok {
-			if c.promised && !c.doubtful {
+			if c.promised && !c.unresolved {
 				return fmt.Errorf("consumer %s is gone", name)
 			}
 			*c = cursor{}
 			continue
 		}
-		if !c.promised || c.doubtful {
-			// Made, or not deleted, without an answer: it goes on as it is.
-			c.doubtful = false
+		if !c.promised || c.unresolved {
+			// Its create or delete had no response, and it exists: keep it as it is.
+			c.unresolved = false
 			if !c.promised {
 				*c = cursor{promised: true, done: map[uint64]bool{}, tried: map[uint64]bool{}}
 				continue
@@ -539,8 +538,8 @@ func (l *ledger) auditConsumers(all found, states map[string]store.ConsumerState
 	return nil
 }
 
-// repeat publishes once more what had no answer and has an id: what was stored
-// all the same is not stored twice. [J-23]
+// repeat republishes the messages that have an ID and had no response: those that were stored anyway must not
+// be stored twice. [J-23]
 func (l *ledger) repeat() error {
 	for _, payload := range slices.Sorted(maps.Keys(l.loose)) {
 		if f := l.loose[payload]; f.id != "" {
@@ -548,6 +547,6 @@ func (l *ledger) repeat() error {
 		}
 	}
 	l.again(10)
-	clear(l.loose) // what has no id is not there, and nobody will send it again
+	clear(l.loose) // those without an ID were not stored, and nobody retries them
 	return l.settle()
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Accounts, streams and consumers whose names differ in upper and lower case alone stay
-// apart where the file system does not tell them apart, and the server finds them there.
-func TestTakeoverKeepsNamesApart(t *testing.T) {
+// Accounts, streams and consumers whose names differ only in case stay apart when they are migrated to a
+// case-insensitive file system, and the server finds them there.
+func TestMigrationKeepsNamesApart(t *testing.T) {
 	root, want := fstest.MapFS{}, map[string]string{}
 	for _, account := range []string{"APP", "app"} {
 		for _, name := range []string{"ORDERS", "orders"} {

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// modelStream is a stream as naively as it can be said.
+// modelStream is the simplest possible model of a stream.
 type modelStream struct {
 	maxMsgs, perSubject int
 	discardNew          bool
@@ -27,15 +27,14 @@ type modelMsg struct {
 	subject string
 }
 
-// modelConsumer is a pull consumer with explicit acknowledgements and no
-// redelivery but on request.
+// modelConsumer is a pull consumer with explicit acknowledgements that redelivers only after a NAK.
 type modelConsumer struct {
 	filter    string
 	next      uint64   // the next sequence to look at
 	delivered uint64   // consumer sequence
 	lastSeq   uint64   // the last stream sequence delivered
 	pending   []uint64 // not acknowledged, sorted
-	again     []uint64 // wanted again, in this order
+	again     []uint64 // to be redelivered, in this order
 }
 
 // publish stores a message, or refuses it.
@@ -122,9 +121,8 @@ func (m *modelStream) ack(c *modelConsumer, seq uint64) {
 	}
 }
 
-// TestModel: after every step of a random log the stream and its consumers are
-// what a model says that was written without a thought of speed. [J-13] [J-25]
-// [J-33] [J-36]
+// After every step of a random sequence of operations, the stream and its consumers match a naive model.
+// [J-13] [J-25] [J-33] [J-36]
 func TestModel(t *testing.T) {
 	from, to := testutil.Seeds(60)
 	for seed := from; seed < to; seed++ {
@@ -223,7 +221,7 @@ func (r *modelRun) purge() error {
 		body["seq"] = below
 	}
 	n := m.remove(func(x modelMsg) bool { return x.seq < below && (filter == "" || subject.Matches(x.subject, filter)) })
-	if n > 0 { // then all that is gone is noticed
+	if n > 0 { // a purge also makes consumers notice earlier removals
 		r.gone(func(at uint64) bool { return !m.has(at) })
 	}
 	var resp api.PurgeResponse
@@ -233,7 +231,7 @@ func (r *modelRun) purge() error {
 	return nil
 }
 
-// gone ends what consumers wait for and somebody has removed.
+// gone drops removed messages from the consumers' pending lists.
 func (r *modelRun) gone(which func(seq uint64) bool) {
 	for _, c := range r.model.consumers {
 		c.pending = slices.DeleteFunc(c.pending, which)
@@ -256,7 +254,7 @@ func (r *modelRun) createConsumer() error {
 	return r.bench.createConsumer("S", map[string]any{"durable_name": name, "ack_policy": "explicit", "filter_subject": filter, "max_ack_pending": -1})
 }
 
-// consume pulls, and answers some of what has been delivered.
+// consume pulls, and acknowledges some of what has been delivered.
 func (r *modelRun) consume() error {
 	for name, c := range r.model.consumers {
 		n := 1 + r.rng.IntN(6)
@@ -290,7 +288,7 @@ func (r *modelRun) consume() error {
 			default:
 				r.model.ack(c, seq)
 			}
-			if _, err := r.bench.ask(r.tags[name][seq], "", []byte(what)).ack(); err != nil {
+			if _, err := r.bench.request(r.tags[name][seq], "", []byte(what)).ack(); err != nil {
 				return err
 			}
 		}
@@ -298,7 +296,7 @@ func (r *modelRun) consume() error {
 	return nil
 }
 
-// compare holds what is shown against the model.
+// compare checks the stream and consumer infos against the model.
 func (r *modelRun) compare() error {
 	m := &r.model
 	info, err := r.bench.streamInfo("S")

@@ -11,55 +11,54 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// While a disk stalls, calls of the API wait, and there may be so many. Then those
-// that wait are dropped, the system account hears of it, and the server goes on.
-// Questions do not push out changes. [J-128]
-func TestTooManyCalls(t *testing.T) {
+// While a disk stalls, API requests queue up. At the limit the queued ones are dropped, the system account
+// gets an advisory, and the server continues. Read-only requests do not displace changes. [J-128]
+func TestTooManyRequests(t *testing.T) {
 	for _, c := range []struct {
 		name, flood string
 		dropped     int
-		changed     bool // what waited to be changed
+		changed     bool // the queued create has taken effect
 	}{
-		{"questions", "STREAM.INFO.B", 4, true},
+		{"read-only", "STREAM.INFO.B", 4, true},
 		{"changes", "STREAM.CREATE.C", 5, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			faults := &vfs.Faults{FS: vfs.NewMem()}
 			b := startBench(t, faults, func(o *Options) { o.MaxRequests, o.MaxInfoRequests = 5, 3 })
-			told := make(chan int, 10)
+			advisories := make(chan int, 10)
 			_, err := b.engine.system.Handle(events.AdvisoryPrefix+"API.LIMIT_REACHED", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				var ev struct {
 					Type, Server string
 					Dropped      int
 				}
 				if err := json.Unmarshal(m.Payload(), &ev); err != nil || ev.Server != "bench" || !strings.HasSuffix(ev.Type, ".api_limit_reached") {
-					t.Errorf("told %s, %v", m.Payload(), err)
+					t.Errorf("advisory %s, %v", m.Payload(), err)
 				}
-				told <- ev.Dropped
+				advisories <- ev.Dropped
 				return true
 			})
 			must(t, err)
-			goOn, stalled := make(chan struct{}), make(chan struct{}, 1)
+			resume, stalled := make(chan struct{}), make(chan struct{}, 1)
 			faults.SetHook(func(int, vfs.Op, string) error {
 				select {
 				case stalled <- struct{}{}:
 				default:
 				}
-				<-goOn
+				<-resume
 				return nil
 			})
-			first := b.ask(api.Prefix+"STREAM.CREATE.A", "", []byte(`{"name":"A"}`))
+			first := b.request(api.Prefix+"STREAM.CREATE.A", "", []byte(`{"name":"A"}`))
 			<-stalled
-			b.ask(api.Prefix+"STREAM.CREATE.B", "", []byte(`{"name":"B"}`))
-			for len(told) == 0 {
-				b.ask(api.Prefix+c.flood, "", []byte(`{"name":"C"}`))
+			b.request(api.Prefix+"STREAM.CREATE.B", "", []byte(`{"name":"B"}`))
+			for len(advisories) == 0 {
+				b.request(api.Prefix+c.flood, "", []byte(`{"name":"C"}`))
 			}
-			if n := <-told; n != c.dropped {
-				t.Errorf("%d calls were dropped, want %d", n, c.dropped)
+			if n := <-advisories; n != c.dropped {
+				t.Errorf("%d requests were dropped, want %d", n, c.dropped)
 			}
-			close(goOn)
+			close(resume)
 			if m, err := first.next(); err != nil || !strings.Contains(m.payload, `"did_create":true`) {
-				t.Errorf("the call that was worked on: %s, %v", m.payload, err)
+				t.Errorf("the request in progress: %s, %v", m.payload, err)
 			}
 			if _, err := b.streamInfo("B"); (err == nil) != c.changed {
 				t.Errorf("the stream that was waited for: %v", err)
@@ -68,7 +67,7 @@ func TestTooManyCalls(t *testing.T) {
 	}
 }
 
-// A stream refuses what is above the limits of the configuration. [J-30]
+// A stream refuses messages beyond its configured buffer limits. [J-30]
 func TestBufferedLimits(t *testing.T) {
 	for what, change := range map[string]func(*Options){
 		"messages": func(o *Options) { o.MaxBufferedMsgs = 10 },
@@ -77,22 +76,22 @@ func TestBufferedLimits(t *testing.T) {
 		faults := &vfs.Faults{FS: vfs.NewMem()}
 		b := startBench(t, faults, change)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-		goOn, stalled := make(chan struct{}), make(chan struct{}, 1)
+		resume, stalled := make(chan struct{}), make(chan struct{}, 1)
 		faults.SetHook(func(_ int, op vfs.Op, _ string) error {
 			if op == vfs.OpSync {
 				select {
 				case stalled <- struct{}{}:
 				default:
 				}
-				<-goOn
+				<-resume
 			}
 			return nil
 		})
-		b.ask("a", "", nil)
+		b.request("a", "", nil)
 		<-stalled
 		n := 0
 		for ; ; n++ {
-			if m, ok := b.ask("a", "", make([]byte, 200)).poll(); ok {
+			if m, ok := b.request("a", "", make([]byte, 200)).poll(); ok {
 				if !strings.HasPrefix(m.status(), "429") {
 					t.Errorf("%s: refused with %q", what, m.status())
 				}
@@ -102,6 +101,6 @@ func TestBufferedLimits(t *testing.T) {
 		if n > 10 || n < 9 {
 			t.Errorf("%s: %d messages wait", what, n)
 		}
-		close(goOn)
+		close(resume)
 	}
 }

@@ -26,8 +26,8 @@ func (f *panickingFS) MkdirAll(name string) error {
 	return f.FS.MkdirAll(name)
 }
 
-// The panic comes while the account's lock for changes is held.
-func TestPanicFailsOneCall(t *testing.T) {
+// The panic happens while account.change is held.
+func TestPanicFailsOneRequest(t *testing.T) {
 	fs := &panickingFS{FS: vfs.NewMem()}
 	b := startBench(t, fs, nil)
 	fs.armed.Store(true)
@@ -57,7 +57,7 @@ func awaitReopened(t *testing.T, b *bench) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !b.logged.Has("is served again after an internal error"); <-tick.C {
+	for deadline := time.Now().Add(waitTimeout); !b.logged.Has("is served again after an internal error"); <-tick.C {
 		if time.Now().After(deadline) {
 			t.Fatalf("the stream is not reopened:\n%s", b.logged)
 		}
@@ -120,10 +120,10 @@ func TestPanicInClientsTurnReopensStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	armed.Store(true)
-	lost := b.ask("S", "", []byte("not acknowledged"))
+	lost := b.request("S", "", []byte("not acknowledged"))
 	awaitReopened(t, b)
 	if m, ok := lost.poll(); ok {
-		t.Errorf("the turn was answered with %+v", m)
+		t.Errorf("the publish got the response %+v", m)
 	}
 	if _, err := b.put("S", "afterwards"); err != nil {
 		t.Fatal(err)

@@ -10,9 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Making a consumer that soon ends by itself waits for no disk. It is there when
-// only the process has ended. After a power cut it is there or not, and nothing is
-// wrong in either case; one that lives longer is there. [J-60] [J-71]
+// Creating a short-lived consumer does not wait for a sync. It survives a kill, and may or may not survive a
+// power cut; neither is a health problem. A long-lived consumer survives both. [J-60] [J-71]
 func TestPassingConsumers(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := &vfs.Faults{FS: disk}
@@ -24,10 +23,10 @@ func TestPassingConsumers(t *testing.T) {
 		}}, nil))
 	}
 	make1("long", time.Hour)
-	goOn := make(chan struct{})
+	resume := make(chan struct{})
 	faults.SetHook(func(_ int, op vfs.Op, _ string) error {
 		if op == vfs.OpSync {
-			<-goOn
+			<-resume
 		}
 		return nil
 	})
@@ -39,8 +38,8 @@ func TestPassingConsumers(t *testing.T) {
 	for i := range 50 {
 		cut = append(cut, disk.Crash(rand.New(rand.NewPCG(seed, uint64(i)))))
 	}
-	close(goOn)
-	make1("short", time.Hour) // it is to live longer: it moves
+	close(resume)
+	make1("short", time.Hour) // a longer threshold moves it to the other directory
 	for _, name := range disk.Files() {
 		if strings.Contains(name, "/passing/") {
 			t.Errorf("left behind: %s", name)
@@ -53,8 +52,8 @@ func TestPassingConsumers(t *testing.T) {
 		if _, err := b.consumerInfo("S", "long"); err != nil {
 			t.Errorf("the one that lives longer: %v", err)
 		}
-		if ill := b.engine.Health("", "", ""); len(ill) > 0 {
-			t.Errorf("ill: %+v", ill)
+		if problems := b.engine.Health("", "", ""); len(problems) > 0 {
+			t.Errorf("health problems: %+v", problems)
 		}
 		_, err := b.consumerInfo("S", "short")
 		return err == nil
@@ -67,8 +66,8 @@ func TestPassingConsumers(t *testing.T) {
 	}
 }
 
-// A consumer in memory ends with the server. What an interest stream has kept only for it
-// goes then, as when it is deleted; what others still want stays. [J-27]
+// A memory consumer is lost with the server. An interest stream then removes the messages that it kept only
+// for that consumer, as on a delete, and keeps those that others need. [J-27]
 func TestConsumersInMemoryLetGo(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -79,7 +78,7 @@ func TestConsumersInMemoryLetGo(t *testing.T) {
 	got, err := b.fetch("S", "C", 2)
 	must(t, err)
 	for _, m := range got {
-		_, err := b.ask(m.reply, "", nil).next()
+		_, err := b.request(m.reply, "", nil).next()
 		must(t, err)
 	}
 	holds(t, b, "while both consumers are there", 3, 1)

@@ -45,8 +45,8 @@ func TestBatchIsRepublished(t *testing.T) {
 	must(t, b.createStream(streamConfig{
 		"name": "S", "subjects": []string{"a.*"}, "allow_atomic": true, "max_msg_size": 200, "republish": map[string]any{"src": "a.*", "dest": "r.$1"},
 	}))
-	copies := b.listen("r.*")
-	defer copies.close()
+	republished := b.listen("r.*")
+	defer republished.close()
 	stage := func(batch, seq, payload string, more ...string) error {
 		_, err := b.put("a."+seq, payload, append([]string{"Nats-Batch-Id", batch, "Nats-Batch-Sequence", seq}, more...)...)
 		return err
@@ -59,31 +59,30 @@ func TestBatchIsRepublished(t *testing.T) {
 	if err := stage("stored", "2", strings.Repeat("x", 200)); err == nil || err.Error() != "message size exceeds maximum allowed (10054)" {
 		t.Errorf("a message that is too large: %v", err)
 	}
-	if _, ok := copies.poll(); ok {
-		t.Error("a copy before the commit")
+	if _, ok := republished.poll(); ok {
+		t.Error("a message is republished before the commit")
 	}
 	must(t, stage("stored", "2", "x", "Nats-Batch-Commit", "1"))
 	for _, want := range []string{"r.1", "r.2"} {
-		if m, err := copies.next(); err != nil || m.subject != want {
-			t.Errorf("copied: %+v, %v; want %s", m, err, want)
+		if m, err := republished.next(); err != nil || m.subject != want {
+			t.Errorf("republished: %+v, %v; want %s", m, err, want)
 		}
 	}
 }
 
-// A message of a fast batch that does not fit is told as refused, and not counted.
-// [J-102]
+// A message of a fast batch that does not fit is reported as refused, and not counted. [J-102]
 func TestFastBatchIntoFullStream(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "allow_batched": true, "discard": "new", "max_msgs": 1}))
-	answers := b.listen("fast.>")
-	defer answers.close()
+	responses := b.listen("fast.>")
+	defer responses.close()
 	for _, step := range []struct{ reply, want string }{
 		{"fast.b.10.ok.1.0.$FI", `{"type":"ack","seq":0,"msgs":10}`},
 		{"fast.b.10.ok.2.1.$FI", `{"type":"err","seq":2,"error":{"code":503,"err_code":10077,"description":"maximum messages exceeded"}}`},
 		{"fast.b.10.ok.3.3.$FI", `{"stream":"S","seq":1,"batch":"b","count":1}`},
 	} {
 		b.send("a", step.reply, "", []byte("text"))
-		if m, err := answers.next(); err != nil || m.payload != step.want {
+		if m, err := responses.next(); err != nil || m.payload != step.want {
 			t.Errorf("%s: %s, %v; want %s", step.reply, m.payload, err, step.want)
 		}
 	}
@@ -97,13 +96,13 @@ func TestTransformedIsRepublished(t *testing.T) {
 		"name": "S", "subjects": []string{"raw.>"}, "subject_transform": map[string]any{"src": "raw.>", "dest": "clean.>"},
 		"republish": map[string]any{"src": ">", "dest": ">"},
 	}))
-	copies := b.listen("clean.>")
-	defer copies.close()
+	republished := b.listen("clean.>")
+	defer republished.close()
 	if _, err := b.put("raw.x", "text"); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := copies.next(); err != nil || m.subject != "clean.x" || m.payload != "text" {
-		t.Errorf("copied: %+v, %v", m, err)
+	if m, err := republished.next(); err != nil || m.subject != "clean.x" || m.payload != "text" {
+		t.Errorf("republished: %+v, %v", m, err)
 	}
 }
 

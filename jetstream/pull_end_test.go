@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// A pull whose bytes are used up to the last one ends without a word, since who has
-// asked has counted too; one that gets nothing pins nobody. [J-38] [J-103]
+// A pull whose max_bytes is used up exactly ends without a status, since the client counts the bytes too. A
+// pull that gets nothing pins no client. [J-38] [J-103]
 func TestPullsWithBytes(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
@@ -20,8 +20,8 @@ func TestPullsWithBytes(t *testing.T) {
 	must(t, b.createConsumer("S", map[string]any{
 		"durable_name": "pinned", "ack_policy": "explicit", "priority_groups": []string{"g"}, "priority_policy": "pinned_client",
 	}))
-	pull := func(consumer string, body string) *inboxOf {
-		return b.ask(api.Prefix+api.PullPrefix+"S."+consumer, "", []byte(body))
+	pull := func(consumer string, body string) *inbox {
+		return b.request(api.Prefix+api.PullPrefix+"S."+consumer, "", []byte(body))
 	}
 	first, err := pull("plain", `{"batch":1}`).next()
 	must(t, err)
@@ -44,7 +44,7 @@ func TestPullsWithBytes(t *testing.T) {
 		t.Errorf("%+v, %v; want 423: nobody is pinned any more", m, err)
 	}
 
-	// The id that a pinned client gets with each message is among the bytes that it counts.
+	// The id that a pinned client gets with each message counts against max_bytes.
 	first, err = pull("pinned", `{"batch":1,"group":"g"}`).next()
 	must(t, err)
 	size = len(first.subject) + len(first.reply) + len(first.header) + len(first.payload)
@@ -58,22 +58,22 @@ func TestPullsWithBytes(t *testing.T) {
 	}
 }
 
-// A pull that is a number cannot name a group, and waits until those who did have been
-// served, whoever asked first. [J-103]
+// A pull whose body is just a number cannot name a group. It is served after those that do, whichever arrived
+// first. [J-103]
 func TestPullsWithoutGroup(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 	must(t, b.createConsumer("S", map[string]any{
 		"durable_name": "c", "ack_policy": "explicit", "priority_groups": []string{"g"}, "priority_policy": "prioritized",
 	}))
-	pull := func(body string) *inboxOf { return b.ask(api.Prefix+api.PullPrefix+"S.c", "", []byte(body)) }
+	pull := func(body string) *inbox { return b.request(api.Prefix+api.PullPrefix+"S.c", "", []byte(body)) }
 	number, empty := pull("1"), pull("")
 	last, first := pull(`{"group":"g","priority":9}`), pull(`{"group":"g"}`)
 	if info, err := b.consumerInfo("S", "c"); err != nil || info.NumWaiting != 4 {
 		t.Fatalf("%d pulls wait, %v; want 4", info.NumWaiting, err)
 	}
 	fill(t, b, "a", "a", "a", "a")
-	for i, in := range []*inboxOf{first, last, number, empty} {
+	for i, in := range []*inbox{first, last, number, empty} {
 		m, err := in.next()
 		must(t, err)
 		if m.seq() != uint64(i+1) {

@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A pull with no_wait is answered at once, also when there are messages that it may not
-// have now. [J-38] [J-103] [J-104]
+// A pull with no_wait gets its response at once, even if there are messages that cannot be delivered to it
+// now. [J-38] [J-103] [J-104]
 func TestPullsThatDoNotWait(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
@@ -32,7 +32,7 @@ func TestPullsThatDoNotWait(t *testing.T) {
 		{"pinned", `{"batch":1,"group":"g"}`, 1},
 		{"pinned", `{"batch":1,"no_wait":true,"group":"g"}`, 0}, // another one is served
 	} {
-		in := b.ask(api.Prefix+api.PullPrefix+"S."+step.consumer, "", []byte(step.body))
+		in := b.request(api.Prefix+api.PullPrefix+"S."+step.consumer, "", []byte(step.body))
 		for range step.messages {
 			if m, err := in.next(); err != nil || m.reply == "" {
 				t.Errorf("%s %s: %+v, %v; want a message", step.consumer, step.body, m, err)
@@ -50,8 +50,8 @@ func TestPullsThatDoNotWait(t *testing.T) {
 	}
 }
 
-// A message that is refused while its consumer is paused, and then acknowledged after all,
-// is none that a client could have. [J-38] [J-104]
+// A message that gets a NAK while its consumer is paused, and is then acknowledged, does not count as
+// available to a pull. [J-38] [J-104]
 func TestNothingIsLeftAfterLateAcknowledgement(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
@@ -60,10 +60,10 @@ func TestNothingIsLeftAfterLateAcknowledgement(t *testing.T) {
 	got, err := b.fetch("S", "C", 1)
 	must(t, err)
 	must(t, b.call("CONSUMER.PAUSE.S.C", map[string]any{"pause_until": "2099-01-01T00:00:00Z"}, nil))
-	waits := b.ask(api.Prefix+api.PullPrefix+"S.C", "", nil)
+	waits := b.request(api.Prefix+api.PullPrefix+"S.C", "", nil)
 	defer waits.close()
 	b.send(got[0].reply, "", "", []byte("-NAK"))
-	next := b.ask(got[0].reply, "", []byte(`+NXT {"no_wait":true}`))
+	next := b.request(got[0].reply, "", []byte(`+NXT {"no_wait":true}`))
 	defer next.close()
 	if m, err := next.next(); err != nil || m.status() != "404 No Messages" {
 		t.Errorf("%+v, %v; want 404 No Messages", m, err)

@@ -8,31 +8,31 @@ import (
 	"time"
 )
 
-// An edge keeps messages for its hub's copy. The copy ends while the link is down, however
-// that is: the edge lets go as soon as it can be reached, also if the hub has been killed
-// meanwhile. A consumer of the same name that somebody has made since stays. [J-27] [J-93]
-func TestEndedCopyKeepsNothing(t *testing.T) {
+// An edge keeps messages for a stream that sources them on the hub. If the sourcing ends in any way while the
+// link is down, the edge's consumer is deleted as soon as the edge is reachable, even if the hub was killed
+// meanwhile. A consumer of the same name that somebody has created since stays. [J-27] [J-93]
+func TestEndedSourceKeepsNothing(t *testing.T) {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
 	file, memory := streamConfig{"name": "COPY", "sources": []any{from}}, streamConfig{"name": "COPY", "sources": []any{from}, "storage": "memory"}
 	remove := func(p *pair) error { return p.hub.call("STREAM.DELETE.COPY", nil, nil) }
 	for name, c := range map[string]struct {
-		copy         streamConfig
+		hub          streamConfig
 		end          func(*pair) error
 		kill, remade bool
 	}{
-		"deleted":           {copy: file, end: remove},
-		"deleted, killed":   {copy: file, end: remove, kill: true},
-		"in memory, killed": {copy: memory, end: func(*pair) error { return nil }, kill: true},
-		"source taken out, killed": {copy: file, end: func(p *pair) error {
+		"deleted":           {hub: file, end: remove},
+		"deleted, killed":   {hub: file, end: remove, kill: true},
+		"in memory, killed": {hub: memory, end: func(*pair) error { return nil }, kill: true},
+		"source taken out, killed": {hub: file, end: func(p *pair) error {
 			return p.hub.call("STREAM.UPDATE.COPY", streamConfig{"name": "COPY", "subjects": []string{"b"}}, nil)
 		}, kill: true},
-		"mirror deleted, killed":        {copy: streamConfig{"name": "COPY", "mirror": from}, end: remove, kill: true},
-		"deleted, made by hand since":   {copy: file, end: remove, remade: true},
-		"deleted, copied again, killed": {copy: file, end: func(p *pair) error { return errors.Join(remove(p), p.hub.createStream(file)) }, kill: true, remade: true},
+		"mirror deleted, killed":         {hub: streamConfig{"name": "COPY", "mirror": from}, end: remove, kill: true},
+		"deleted, made by hand since":    {hub: file, end: remove, remade: true},
+		"deleted, sourced again, killed": {hub: file, end: func(p *pair) error { return errors.Join(remove(p), p.hub.createStream(file)) }, kill: true, remade: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPair(1) // whose edge has a stream of interest
+				p := newPair(1) // whose edge has an interest stream
 				defer p.stop()
 				check := func(err error) {
 					t.Helper()
@@ -42,7 +42,7 @@ func TestEndedCopyKeepsNothing(t *testing.T) {
 				}
 				check(errors.Join(p.startEdge(), p.startHub(), p.connect()))
 				check(p.edge.createStream(streamConfig{"name": "FROM", "subjects": []string{"a"}, "retention": p.retention}))
-				check(p.hub.createStream(c.copy))
+				check(p.hub.createStream(c.hub))
 				<-time.After(time.Second)
 				check(p.publish(3))
 				<-time.After(5 * time.Second)
@@ -53,7 +53,7 @@ func TestEndedCopyKeepsNothing(t *testing.T) {
 				}
 				reader := names()
 				if kept, _ := contents(p.edge, "FROM", 0); len(reader) != 1 || len(kept) != 0 {
-					t.Fatalf("the edge has consumers %v and %d messages that are copied", reader, len(kept))
+					t.Fatalf("the edge has consumers %v and %d messages that were sourced", reader, len(kept))
 				}
 				p.far.cut()
 				check(c.end(p))

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Of several wishes for a message the last one counts. [J-43]
+// Of several NAKs for a message the last one counts. [J-43]
 func TestLaterNakWins(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
@@ -25,9 +25,8 @@ func TestLaterNakWins(t *testing.T) {
 	}
 }
 
-// A message that one consumer of an interest stream has given up stays for those who
-// look for dead letters, whatever the others do and after a restart, until that
-// consumer is gone. [J-27] [J-45]
+// A message that one consumer of an interest stream has delivered max_deliver times stays as a dead letter,
+// whatever other consumers do and across a restart, until that consumer is deleted. [J-27] [J-45]
 func TestGivenUpMessageStays(t *testing.T) {
 	for _, deliveries := range []int{1, 2} {
 		synctest.Test(t, func(t *testing.T) {
@@ -46,7 +45,7 @@ func TestGivenUpMessageStays(t *testing.T) {
 				<-time.After(2 * time.Second)
 			}
 			if _, err := given.next(); err != nil {
-				t.Errorf("nobody was told: %v", err)
+				t.Errorf("no advisory: %v", err)
 			}
 			read := func(consumer string) {
 				got, err := b.fetch("S", consumer, 2)

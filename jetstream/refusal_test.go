@@ -8,9 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Of several things that are wrong with a message the same one is told as on the
-// reference. [J-22] [J-100] [J-101]
-func TestWhichRefusalIsTold(t *testing.T) {
+// If a message has several faults, the error is the same as nats-server's. [J-22] [J-100] [J-101]
+func TestWhichPublishErrorWins(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{
 		"name": "S", "subjects": []string{"s.>"}, "allow_msg_schedules": true, "allow_msg_ttl": true, "allow_atomic": true,

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A copy that could not go on is opened anew while the disk is still full. It is served again when
-// there is room, without a restart of the server, and not opened after its server has ended.
+// A failed replica is reopened while the disk is still full. It is served again when there is space, without a
+// restart, and is not opened after the server has stopped.
 func TestReopenOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := &vfs.Faults{FS: vfs.NewMem()}
@@ -26,13 +26,13 @@ func TestReopenOnFullDisk(t *testing.T) {
 			}
 			return nil
 		})
-		tenant := b.engine.accountList()[0]
+		acc := b.engine.accountList()[0]
 		fail := func() {
 			full.Store(true)
-			tenant.change.Lock()
-			tenant.reopenReplica(tenant.stream("S"))
-			tenant.change.Unlock()
-			if tenant.stream("S") != nil || tenant.offlineReason("S") == "" {
+			acc.change.Lock()
+			acc.reopenReplica(acc.stream("S"))
+			acc.change.Unlock()
+			if acc.stream("S") != nil || acc.offlineReason("S") == "" {
 				t.Fatal("the stream is opened on a full disk")
 			}
 			<-time.After(3 * reopenInterval)
@@ -40,8 +40,8 @@ func TestReopenOnFullDisk(t *testing.T) {
 		fail()
 		full.Store(false)
 		<-time.After(2 * reopenInterval)
-		if why := tenant.offlineReason("S"); why != "" {
-			t.Fatalf("there is room, and the stream is offline: %s", why)
+		if why := acc.offlineReason("S"); why != "" {
+			t.Fatalf("there is space, and the stream is offline: %s", why)
 		}
 		if info, err := b.streamInfo("S"); err != nil || info.State.Messages != 1 {
 			t.Errorf("the stream has %+v, %v", info, err)
@@ -50,7 +50,7 @@ func TestReopenOnFullDisk(t *testing.T) {
 		b.stop()
 		full.Store(false)
 		<-time.After(2 * reopenInterval)
-		if tenant.stream("S") != nil {
+		if acc.stream("S") != nil {
 			t.Error("the stream is opened after its server has ended")
 		}
 	})

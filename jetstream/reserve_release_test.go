@@ -42,8 +42,8 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 	}
 }
 
-// A cluster member stops admitting messages while there is headroom, and takes those of others up to
-// half of its reserve.
+// A clustered server stops admitting messages while there is still headroom, and accepts entries from other
+// leaders until it has used half of its reserve.
 func TestHeadroom(t *testing.T) {
 	mem := vfs.NewMem()
 	if err := mem.MkdirAll("data"); err != nil {

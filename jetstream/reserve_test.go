@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// When messages have filled the disk, they can be removed all the same, one or all,
-// and then there is room for others. [J-70]
+// When messages have filled the disk, they can be removed all the same, one or all, and then there is space
+// for others. [J-70]
 func TestFullDiskCanBeCleared(t *testing.T) {
 	const capacity, size = 4 << 20, 100_000
 	for _, always := range []bool{true, false} {
@@ -48,8 +48,8 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 		}
 		got, err := b.fetch("S", "C", 1)
 		must(t, err)
-		if m, err := b.ask(got[0].reply, "", nil).next(); err != nil || m.payload != "" {
-			t.Errorf("an acknowledgement is answered with %q, %v", m.payload, err)
+		if m, err := b.request(got[0].reply, "", nil).next(); err != nil || m.payload != "" {
+			t.Errorf("an acknowledgement gets the response %q, %v", m.payload, err)
 		}
 		must(t, b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 5}, nil))
 		if _, err := b.put("a", "what was kept back is not for messages"); code(err) != 10023 && !always {
@@ -59,7 +59,7 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 		if err := b.call("STREAM.PURGE.S", nil, &purged); err != nil || int(purged.Purged) < stored-1 {
 			t.Fatalf("purge: %+v, %v", purged, err)
 		}
-		for late := time.Now().Add(patience); ; runtime.Gosched() {
+		for late := time.Now().Add(waitTimeout); ; runtime.Gosched() {
 			_, err := b.put("a", strings.Repeat("y", size))
 			if err == nil {
 				break
@@ -75,17 +75,17 @@ func TestFullDiskCanBeCleared(t *testing.T) {
 	}
 }
 
-// A quota that only a sync meets, and descriptors that ran out, refuse messages while
-// they last. Then the stream goes on, and health was never bad. [J-70]
+// A quota error, even one that only a sync reports, or a lack of file descriptors makes a stream refuse
+// messages while it lasts. The stream then continues, and stays healthy. [J-70]
 func TestShortageEnds(t *testing.T) {
-	for name, cause := range map[string]error{"quota": syscall.EDQUOT, "room": vfs.ErrNoSpace, "descriptors": syscall.EMFILE} {
+	for name, cause := range map[string]error{"quota": syscall.EDQUOT, "space": vfs.ErrNoSpace, "descriptors": syscall.EMFILE} {
 		for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWrite} {
 			disk := vfs.NewMem()
 			faults := &vfs.Faults{FS: disk}
 			b := startBench(t, faults, nil)
 			must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
 			for round := range 3 {
-				if _, err := b.put("a", "with room"); err != nil {
+				if _, err := b.put("a", "with space"); err != nil {
 					t.Fatalf("%s, %s, round %d: %v\n%s", name, op, round, err, b.logged)
 				}
 				faults.SetHook(func(_ int, o vfs.Op, file string) error {
@@ -96,15 +96,15 @@ func TestShortageEnds(t *testing.T) {
 					return cause
 				})
 				if _, err := b.put("a", "without"); code(err) != 10023 {
-					t.Errorf("%s, %s, round %d: without room: %v", name, op, round, err)
+					t.Errorf("%s, %s, round %d: without space: %v", name, op, round, err)
 				}
 				b.engine.eachStream((*stream.Stream).Maintain)
 				faults.SetHook(nil)
 			}
 			info, err := b.streamInfo("S")
 			must(t, err)
-			if ill := b.engine.Health("", "", ""); len(ill) > 0 || info.State.Messages != 3 {
-				t.Errorf("%s, %s: there are %d messages, health says %v", name, op, info.State.Messages, ill)
+			if problems := b.engine.Health("", "", ""); len(problems) > 0 || info.State.Messages != 3 {
+				t.Errorf("%s, %s: there are %d messages, health says %v", name, op, info.State.Messages, problems)
 			}
 		}
 	}
@@ -129,8 +129,8 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 	}
 }
 
-// A consumer that begins with the last message of each subject goes past none because a
-// file could not be opened for a moment. [J-70]
+// A consumer that begins with the last message of each subject skips none because a file could not be opened
+// for a moment. [J-70]
 func TestUnreadIsNotRemoved(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -149,7 +149,7 @@ func TestUnreadIsNotRemoved(t *testing.T) {
 		}
 		return nil
 	})
-	if m, err := b.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "", []byte(`{"batch":1,"no_wait":true}`)).next(); err != nil || m.payload != "" {
+	if m, err := b.request("$JS.API.CONSUMER.MSG.NEXT.S.C", "", []byte(`{"batch":1,"no_wait":true}`)).next(); err != nil || m.payload != "" {
 		t.Errorf("without descriptors: %+v, %v", m, err)
 	}
 	faults.SetHook(nil)

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A server that was stopped in order starts again without reading messages, however
-// many there are: ids, consumers and totals are known without them. [J-74]
+// A server that was stopped cleanly starts again without reading messages, however many there are: ids,
+// consumers and totals are known without them. [J-74]
 func TestCleanRestart(t *testing.T) {
 	var reads [2]int64
 	for i, messages := range []int{100, 5000} {
@@ -18,9 +18,9 @@ func TestCleanRestart(t *testing.T) {
 		b := startBench(t, disk, nil)
 		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a.*"}}))
 		must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
-		waiting := make([]*inboxOf, messages)
+		waiting := make([]*inbox, messages)
 		for k := range waiting {
-			waiting[k] = b.ask(fmt.Sprint("a.", k%50), headerBlock("Nats-Msg-Id", fmt.Sprint(k)), []byte("text"))
+			waiting[k] = b.request(fmt.Sprint("a.", k%50), headerBlock("Nats-Msg-Id", fmt.Sprint(k)), []byte("text"))
 		}
 		for _, in := range waiting {
 			_, err := in.ack()
@@ -48,8 +48,7 @@ func TestCleanRestart(t *testing.T) {
 	}
 }
 
-// A stream whose configuration is gone is offline, and all its messages stay where
-// they are. [J-68]
+// A stream whose configuration is missing is offline, and all its messages stay where they are. [J-68]
 func TestMissingStreamMeta(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -69,8 +68,8 @@ func TestMissingStreamMeta(t *testing.T) {
 	if err := b.call("STREAM.INFO.S", nil, nil); code(err) != 10194 {
 		t.Errorf("info: %v", err)
 	}
-	if ill := b.engine.Health("", "", ""); len(ill) != 1 {
-		t.Errorf("health says %v", ill)
+	if problems := b.engine.Health("", "", ""); len(problems) != 1 {
+		t.Errorf("health says %v", problems)
 	}
 	b.stop()
 	if after := len(disk.Files()); after != before {

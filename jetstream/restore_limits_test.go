@@ -98,7 +98,7 @@ func (b *bench) beginRestore(cfg streamConfig) (string, error) {
 func (b *bench) upload(to string, data []byte) error {
 	for {
 		n := min(len(data), 64<<10)
-		if _, err := b.ask(to, "", data[:n]).ack(); err != nil || n == 0 {
+		if _, err := b.request(to, "", data[:n]).ack(); err != nil || n == 0 {
 			return err
 		}
 		data = data[n:]
@@ -218,7 +218,7 @@ func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
 	}
 }
 
-// Of five restores that have all begun, as many succeed as the account has room for. [J-121]
+// Of five restores that have all begun, as many succeed as the account has space for. [J-121]
 func TestFiveRestoresAtOnce(t *testing.T) {
 	for name, c := range map[string]struct{ maxStreams, maxBytes, messages int }{
 		"max_streams": {maxStreams: 2}, "reservations": {maxBytes: 400_000}, "storage": {messages: 40},
@@ -235,10 +235,10 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 				must(t, err)
 				subjects = append(subjects, to)
 			}
-			var ends []*inboxOf
+			var ends []*inbox
 			for _, to := range subjects {
-				b.ask(to, "", data)
-				ends = append(ends, b.ask(to, "", nil))
+				b.request(to, "", data)
+				ends = append(ends, b.request(to, "", nil))
 			}
 			restored := 0
 			for _, end := range ends {
@@ -249,7 +249,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 				}
 			}
 			u := b.engine.account("APP").usageHere(0)
-			// Restores that give up at the same moment may leave room unused.
+			// Restores that give up at the same moment may leave space unused.
 			if restored > 2 || restored < 2 && c.messages == 0 || u.Streams != restored || int(u.Storage)/400_000 != restored*c.messages/40 {
 				t.Errorf("%d were restored, and the account has %+v", restored, u)
 			}
@@ -311,8 +311,8 @@ func TestRestoreBoundsWhatItUnpacks(t *testing.T) {
 	}
 }
 
-// Old backups have deleted messages, and blocks that are larger than what is read at once. Neither
-// is held against the account. [J-121]
+// Old backups have deleted messages, and blocks that are larger than what is read at once. Neither counts
+// against the account. [J-121]
 func TestRestoreOfLargeBlockWithDeletedMessages(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	limits := api.Unlimited

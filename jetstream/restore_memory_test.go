@@ -14,7 +14,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A larger upload buys no memory, and a file is refused by its first byte or its size. [J-121]
+// A larger upload does not raise the memory bound, and a bad file is refused on its first byte or its size.
+// [J-121]
 func TestRestoreMemoryDoesNotGrowWithTheUpload(t *testing.T) {
 	noise := tarFile{name: "other", data: make([]byte, 2<<20)}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise.data) // never fails
@@ -41,7 +42,7 @@ func TestRestoreMemoryDoesNotGrowWithTheUpload(t *testing.T) {
 	}
 }
 
-// The restores of a server share one bound, and give back what they took however they end.
+// The restores of a server share one bound, and release their share however they end.
 func TestRestoresShareTheServersMemory(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	others := b.engine.restoreMemory.NewShare()
@@ -116,15 +117,15 @@ func TestRestoreOfManyPendingMessages(t *testing.T) {
 	}
 }
 
-// A client that goes on after an error gets it for every chunk, and for the end. [J-121]
-func TestFailedRestoreAnswersUpToTheEnd(t *testing.T) {
+// A client that continues after an error gets it for every chunk, and for the end. [J-121]
+func TestFailedRestoreRespondsToEveryChunk(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	to, err := b.beginRestore(streamConfig{"name": "S"})
 	must(t, err)
-	_, err = b.ask(to, "", []byte("this is no archive")).ack()
+	_, err = b.request(to, "", []byte("this is no archive")).ack()
 	must(t, err)
 	for i, data := range []string{"more", "more", "more", ""} {
-		if _, err := b.ask(to, "", []byte(data)).ack(); code(err) != 10062 {
+		if _, err := b.request(to, "", []byte(data)).ack(); code(err) != 10062 {
 			t.Errorf("chunk %d: %v", i, err)
 		}
 	}

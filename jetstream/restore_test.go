@@ -8,15 +8,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// While a client sends a backup, as slowly as it likes, others make streams. One
-// that has taken the subjects meanwhile keeps them. [J-121]
+// However slowly a client uploads a backup, others can create streams. A stream that takes the subjects
+// meanwhile keeps them. [J-121]
 func TestRestoreKeepsNobodyWaiting(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		b := startBench(t, vfs.NewMem(), nil)
 		var to api.RestoreResponse
 		must(t, b.call("STREAM.RESTORE.S", map[string]any{"config": streamConfig{"name": "S", "subjects": []string{"a.*"}}, "state": map[string]any{}}, &to))
 		data := archive(archiveMagic, archiveEntry{name: "a.1", seq: 1}, archiveEntry{})
-		if m, err := b.ask(to.DeliverSubject, "", data[:5]).next(); err != nil || m.payload != "" {
+		if m, err := b.request(to.DeliverSubject, "", data[:5]).next(); err != nil || m.payload != "" {
 			t.Fatalf("the first chunk: %q, %v", m.payload, err)
 		}
 		if err := b.createStream(streamConfig{"name": "S", "subjects": []string{"b"}}); err == nil {
@@ -27,10 +27,10 @@ func TestRestoreKeepsNobodyWaiting(t *testing.T) {
 			subject = "a.*"
 		}
 		must(t, b.createStream(streamConfig{"name": "T", "subjects": []string{subject}}))
-		if m, err := b.ask(to.DeliverSubject, "", data[5:]).next(); err != nil || m.payload != "" {
+		if m, err := b.request(to.DeliverSubject, "", data[5:]).next(); err != nil || m.payload != "" {
 			t.Fatalf("the second chunk: %q, %v", m.payload, err)
 		}
-		m, err := b.ask(to.DeliverSubject, "", nil).next()
+		m, err := b.request(to.DeliverSubject, "", nil).next()
 		if err != nil || strings.Contains(m.payload, "subjects overlap") != taken {
 			t.Errorf("its subjects are taken: %v, the end: %s, %v", taken, m.payload, err)
 		}

@@ -9,9 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A schedule that recurs keeps its times over restarts: it fires when it is due,
-// once for what was missed, and not because the server has started. What it has made
-// may be gone by then. [J-100]
+// A schedule that recurs keeps its times over restarts: it fires when it is due, once for what was missed, and
+// not because the server has started. The messages that it has produced may have been removed by then. [J-100]
 func TestScheduleOverRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()

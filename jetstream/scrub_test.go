@@ -15,8 +15,7 @@ import (
 // scrubFirst is when a stream is read through for the first time, after the start.
 const scrubFirst = time.Hour
 
-// A message that rots on a disk where nobody reads it is found all the same, and
-// told of. [J-66] [J-129]
+// The scrub finds and reports a damaged message that nobody reads. [J-66] [J-129]
 func TestRotIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, disk := restartWithThree(t)
@@ -24,8 +23,8 @@ func TestRotIsFound(t *testing.T) {
 		<-time.After(scrubFirst / 2)
 		rot(disk, "second")
 		<-time.After(time.Minute)
-		if ill := b.engine.Health("", "", ""); len(ill) > 0 {
-			t.Fatalf("found before anybody has looked: %v", ill)
+		if problems := b.engine.Health("", "", ""); len(problems) > 0 {
+			t.Fatalf("found before anybody has looked: %v", problems)
 		}
 		<-time.After(scrubFirst)
 		if _, err := in.next(); err != nil {
@@ -33,14 +32,14 @@ func TestRotIsFound(t *testing.T) {
 		}
 		info, err := b.streamInfo("S")
 		must(t, err)
-		if ill := b.engine.Health("", "", ""); len(ill) != 1 || info.State.Lost == nil || !slices.Equal(info.State.Lost.Msgs, []uint64{2}) {
-			t.Errorf("health says %v, the stream %+v", ill, info.State)
+		if problems := b.engine.Health("", "", ""); len(problems) != 1 || info.State.Lost == nil || !slices.Equal(info.State.Lost.Msgs, []uint64{2}) {
+			t.Errorf("health says %v, the stream %+v", problems, info.State)
 		}
 	})
 }
 
-// Damage that a read finds in a stream which has long been idle is told of within seconds.
-func TestIdleStreamTellsOfDamage(t *testing.T) {
+// Damage that a read finds in a stream which has long been idle is reported within seconds.
+func TestIdleStreamReportsDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, disk := restartWithThree(t)
 		in := b.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.S")
@@ -56,7 +55,7 @@ func TestIdleStreamTellsOfDamage(t *testing.T) {
 	})
 }
 
-// A publish ends a stream's rest: its upkeep comes within a second, not within five.
+// A publish ends a stream's idle state: its maintenance runs within a second, not within five.
 func TestPublishEndsTheSlowPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, disk := restartWithThree(t)

@@ -31,8 +31,7 @@ func (d quickDisk) Open(name string) (vfs.File, error) {
 
 func (quickDisk) SyncDir(string) error { return nil }
 
-// smallStreams makes streams with one message each and returns what the folder takes of
-// the disk for each of them, in bytes.
+// smallStreams creates streams with one message each, and returns the disk space per stream, in bytes.
 func smallStreams(t testing.TB, dir string, n int) int64 {
 	b := startBench(t, quickDisk{}, func(o *Options) { o.Dir = dir })
 	for i := range n {
@@ -49,7 +48,7 @@ func smallStreams(t testing.TB, dir string, n int) int64 {
 	return max(used, diskUse(t, dir)) / int64(n)
 }
 
-// diskUse returns what a folder takes of the disk.
+// diskUse returns the disk space that a directory takes, in bytes.
 func diskUse(t testing.TB, dir string) (used int64) {
 	err := filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
 		if err != nil {
@@ -75,8 +74,8 @@ func TestSmallStreamsTakeLittle(t *testing.T) {
 	}
 }
 
-// A server that was stopped in order writes nothing when it starts again, however many
-// streams with limits there are, and when it stops.
+// A server that was stopped cleanly writes nothing when it starts again, however many streams with limits
+// there are, and when it stops.
 func TestStartWritesNothing(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -91,7 +90,7 @@ func TestStartWritesNothing(t *testing.T) {
 	faults := &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, name string) error {
 		switch op {
 		case vfs.OpCreate, vfs.OpWrite, vfs.OpTruncate, vfs.OpSync, vfs.OpSyncDir, vfs.OpRename, vfs.OpRemove:
-			if strings.Contains(name, "/jetstream/") { // who leads is one file for all
+			if strings.Contains(name, "/jetstream/") { // the standby record is outside, and is one file for all streams
 				t.Errorf("%s %s", op, name)
 			}
 		}
@@ -100,8 +99,8 @@ func TestStartWritesNothing(t *testing.T) {
 	startBench(t, faults, nil).stop()
 }
 
-// BenchmarkStart starts a server with streams that have a message each, after it was
-// stopped in order. MIDGE_BENCH_STREAMS is how many, 10,000 without it.
+// BenchmarkStart starts a server with streams that have a message each, after it was stopped cleanly.
+// MIDGE_BENCH_STREAMS is how many, 10,000 without it.
 func BenchmarkStart(b *testing.B) {
 	streams, err := strconv.Atoi(os.Getenv("MIDGE_BENCH_STREAMS"))
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A source that takes a part of its origin has fewer messages than the origin has
-// sequences. After a restart it goes on where it was, and copies nothing twice. [J-93]
+// A source with a filter has fewer messages than the origin has sequences. After a restart it resumes where it
+// was, and stores nothing twice. [J-93]
 func TestPartialSourceOverRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()

@@ -16,12 +16,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// TestCopiesLoseNothing: an edge takes messages, a hub copies them, and between them
-// links die, disks are full, servers are killed and lose what was not synced, and people
-// meddle with the consumer. At each moment a message that was acknowledged is in one of the two
-// streams, or somebody has taken it from the copy; in the end the copy has had each
-// once, in order, and the edge has what its retention says. [J-27] [J-92] [J-93]
-func TestCopiesLoseNothing(t *testing.T) {
+// An edge stores messages and a hub mirrors or sources them into stream COPY. Meanwhile links die, disks fill
+// up, servers are killed and lose unsynced data, and the consumer is reset by hand. At every moment each
+// acknowledged message is in one of the two streams, or has been read from COPY. In the end COPY has had each
+// once, in order, and the edge has what its retention requires. [J-27] [J-92] [J-93]
+func TestSourcingLosesNothing(t *testing.T) {
 	from, to := testutil.Seeds(36)
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -39,16 +38,16 @@ func TestCopiesLoseNothing(t *testing.T) {
 type pair struct {
 	rng               *rand.Rand
 	retention         string // of the edge's stream
-	mirror, narrow    bool   // the copy is a mirror; it refuses more than some messages
+	mirror, narrow    bool   // the hub's stream is a mirror; it has a small limit and discards new messages
 	edge, hub         *bench
 	edgeDisk, hubDisk *vfs.Mem
-	edgeFull, hubFull atomic.Bool // there is no room for messages
+	edgeFull, hubFull atomic.Bool // there is no space for messages
 	far               *farInterest
 
-	asked int      // messages that were sent to the edge
-	sent  []string // what it has acknowledged, in order
-	taken []string // what was read from the copy and purged there
-	read  uint64   // the last sequence of the copy that was taken
+	published int      // messages that were sent to the edge
+	sent      []string // what it has acknowledged, in order
+	taken     []string // what was read from the hub's stream and purged there
+	read      uint64   // the last sequence that was taken from the hub's stream
 }
 
 func newPair(seed uint64) *pair {
@@ -80,7 +79,7 @@ func (p *pair) run() error {
 	if err := p.edge.createStream(streamConfig{"name": "FROM", "subjects": []string{"a"}, "retention": p.retention}); err != nil {
 		return err
 	}
-	if err := p.hub.createStream(p.copyConfig()); err != nil {
+	if err := p.hub.createStream(p.hubConfig()); err != nil {
 		return err
 	}
 	<-time.After(time.Second) // an interest stream keeps what comes from now on
@@ -92,7 +91,7 @@ func (p *pair) run() error {
 	return p.settle()
 }
 
-func (p *pair) copyConfig() streamConfig {
+func (p *pair) hubConfig() streamConfig {
 	from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
 	c := streamConfig{"name": "COPY", "sources": []any{from}}
 	if p.mirror {
@@ -105,18 +104,18 @@ func (p *pair) copyConfig() streamConfig {
 }
 
 func (p *pair) startEdge() (err error) {
-	p.edge, err = newBench(thatFills(p.edgeDisk, &p.edgeFull), func(o *Options) { o.Domain = "EDGE" })
+	p.edge, err = newBench(fillableDisk(p.edgeDisk, &p.edgeFull), func(o *Options) { o.Domain = "EDGE" })
 	return err
 }
 
 func (p *pair) startHub() (err error) {
 	p.far = &farInterest{subjects: map[string]int32{}}
-	p.hub, err = newBench(thatFills(p.hubDisk, &p.hubFull), func(o *Options) { o.Domain = "HUB" }, p.far)
+	p.hub, err = newBench(fillableDisk(p.hubDisk, &p.hubFull), func(o *Options) { o.Domain = "HUB" }, p.far)
 	return err
 }
 
-// thatFills returns the disk as one that has no room for messages while full says so.
-func thatFills(disk *vfs.Mem, full *atomic.Bool) vfs.FS {
+// fillableDisk returns a disk that has no space for messages while full is set.
+func fillableDisk(disk *vfs.Mem, full *atomic.Bool) vfs.FS {
 	return &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, file string) error {
 		if full.Load() && (op == vfs.OpWrite || op == vfs.OpCreate) && strings.Contains(file, ".seg") {
 			return vfs.ErrNoSpace
@@ -131,7 +130,7 @@ func (p *pair) connect() error {
 	return err
 }
 
-// step returns one thing that happens.
+// step performs one random event.
 func (p *pair) step() error {
 	switch n := p.rng.IntN(21); {
 	case n < 9:
@@ -150,7 +149,7 @@ func (p *pair) step() error {
 		p.far.cut()
 		return p.audit()
 	case n < 17:
-		return p.meddle()
+		return p.resetConsumer()
 	case n < 18:
 		return p.take()
 	case n < 19:
@@ -169,13 +168,13 @@ func (p *pair) step() error {
 	return errors.Join(p.startHub(), p.audit(), p.connect())
 }
 
-// publish has the edge take n messages, as far as it has room for them.
+// publish sends n messages to the edge, which may refuse them if its disk is full.
 func (p *pair) publish(n int) error {
-	var list []*inboxOf
-	first := p.asked
+	var list []*inbox
+	first := p.published
 	for range n {
-		list = append(list, p.edge.ask("a", "", fmt.Append(nil, p.asked)))
-		p.asked++
+		list = append(list, p.edge.request("a", "", fmt.Append(nil, p.published)))
+		p.published++
 	}
 	for i, in := range list {
 		switch _, err := in.ack(); {
@@ -188,7 +187,7 @@ func (p *pair) publish(n int) error {
 	return nil
 }
 
-// fillDisk has a side go on for a while without room on its disk.
+// fillDisk makes the disk of one side full for a while.
 func (p *pair) fillDisk() error {
 	full := &p.hubFull
 	if p.rng.IntN(2) == 0 {
@@ -199,12 +198,12 @@ func (p *pair) fillDisk() error {
 	<-time.After(time.Duration(p.rng.IntN(10_000)) * time.Millisecond)
 	err = errors.Join(err, p.audit())
 	full.Store(false)
-	<-time.After(time.Second) // what found no room before is refused with the next commit
+	<-time.After(time.Second) // a write that has failed already is refused with the next commit
 	return err
 }
 
-// meddle resets the consumer of the copy, to wherever somebody thinks.
-func (p *pair) meddle() error {
+// resetConsumer resets the sourcing consumer to a random sequence.
+func (p *pair) resetConsumer() error {
 	var names struct{ Consumers []string }
 	if err := p.edge.call("CONSUMER.NAMES.FROM", nil, &names); err != nil {
 		return err
@@ -221,7 +220,7 @@ func (p *pair) meddle() error {
 	return nil
 }
 
-// take reads what the copy has, and purges it there.
+// take reads the hub's stream, and purges it there.
 func (p *pair) take() error {
 	got, last := contents(p.hub, "COPY", p.read)
 	if len(got) == 0 {
@@ -231,7 +230,7 @@ func (p *pair) take() error {
 	return p.hub.call("STREAM.PURGE.COPY", map[string]any{"seq": last + 1}, nil)
 }
 
-// contents returns the messages of a stream behind a sequence, and the last one's.
+// contents returns the messages of a stream after a sequence, and the last sequence.
 func contents(b *bench, name string, behind uint64) (list []string, last uint64) {
 	s := b.engine.account("APP").stream(name)
 	var rec store.Record
@@ -244,20 +243,20 @@ func contents(b *bench, name string, behind uint64) (list []string, last uint64)
 	}
 }
 
-// audit looks whether anything is nowhere.
+// audit checks that no acknowledged message is lost.
 func (p *pair) audit() error {
 	synctest.Wait()
 	kept, _ := contents(p.edge, "FROM", 0)
 	copied, _ := contents(p.hub, "COPY", p.read)
 	for _, id := range p.sent {
 		if !slices.Contains(kept, id) && !slices.Contains(copied, id) && !slices.Contains(p.taken, id) {
-			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the copy %d, taken were %d", id, len(p.sent), len(kept), len(copied), len(p.taken))
+			return fmt.Errorf("message %s of %d is nowhere: the edge has %d, the hub %d, taken were %d", id, len(p.sent), len(kept), len(copied), len(p.taken))
 		}
 	}
 	return nil
 }
 
-// settle lets both sides work in peace, and compares.
+// settle lets both sides run without faults, and compares them.
 func (p *pair) settle() error {
 	if err := p.connect(); err != nil {
 		return err
@@ -272,7 +271,7 @@ func (p *pair) settle() error {
 		}
 	}
 	if !slices.Equal(p.taken, p.sent) {
-		return fmt.Errorf("the copy has had %d messages, the edge took %d: %v", len(p.taken), len(p.sent), firstDifference(p.taken, p.sent))
+		return fmt.Errorf("the hub has had %d messages, the edge took %d: %v", len(p.taken), len(p.sent), firstDifference(p.taken, p.sent))
 	}
 	<-time.After(5 * time.Second)
 	kept, _ := contents(p.edge, "FROM", 0)
@@ -291,9 +290,9 @@ func firstDifference(got, want []string) string {
 	return "one ends before the other"
 }
 
-// A work queue with two copies and no worker is kept for the one that does not read. When
-// that has ended, what the other has leaves the queue, and what nobody has stays. [J-27]
-func TestQueueOfEndedCopy(t *testing.T) {
+// A work queue with two sourcing consumers and no worker keeps its messages for the one that does not read.
+// When that one is deleted, the messages that the other has sourced leave the queue, and the rest stay. [J-27]
+func TestWorkQueueOfEndedSource(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"q.*"}, "retention": "workqueue"}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "AWAY", "ack_policy": "flow_control", "deliver_subject": "nobody", "sourcing": true}))
@@ -306,7 +305,7 @@ func TestQueueOfEndedCopy(t *testing.T) {
 		must(t, err)
 		copied = info.State.Messages == 2 && consumers.State.Consumers == 2
 	}
-	holds(t, b, "while one copy is away", 3, 1)
+	holds(t, b, "while one source is away", 3, 1)
 	must(t, b.call("CONSUMER.DELETE.S.AWAY", nil, nil))
 	for left := uint64(3); left != 1; {
 		info, err := b.streamInfo("S")

@@ -9,8 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// What a message costs from its publisher to the acknowledgement, many at a time and one
-// after the other. The disk is memory.
+// The cost of a message from its publish to the acknowledgement, singly and in batches. The disk is memory.
 func BenchmarkPublish(b *testing.B) {
 	for _, storage := range []string{"memory", "file"} {
 		for _, together := range []int{1, 256} {
@@ -39,7 +38,7 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// What a job costs that is delivered, acknowledged and removed.
+// The cost of a work queue message that is delivered, acknowledged and removed.
 func BenchmarkWork(b *testing.B) {
 	const together = 256
 	w := startBench(b, vfs.NewMem(), func(o *Options) { o.SyncAlways = false })

@@ -21,8 +21,8 @@ func newServer(disk vfs.FS) *Standby {
 	return newSingleStandby(standbyOptions{Server: "me", FS: disk, Dir: "streams", Log: new(testutil.Log), Claimed: func() {}})
 }
 
-// A server stands by for the one that has had streams longest, in whatever order it
-// learns of the others, and whether it was there before or not.
+// A server stands by for the one that has had streams longest, in whatever order it learns of the others, and
+// also after a restart.
 func TestLeaderIsTheSameForAll(t *testing.T) {
 	now := time.Now().UTC()
 	claims := map[string]*api.Claim{
@@ -43,7 +43,7 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 				}
 			}
 			if e.leaderIs() != "older" || e.Claim() != nil || life == RoleOpen && stood != 1 {
-				t.Errorf("%v: %q leads, stood back %d times", order, e.leaderIs(), stood)
+				t.Errorf("%v: %q leads, stood by %d times", order, e.leaderIs(), stood)
 			}
 		}
 		alone := newServer(disk)
@@ -53,8 +53,8 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 	}
 }
 
-// A server with streams leads those that have none, however long they have been
-// there. One that does not stand by soon is complained about, until it does.
+// A server with streams leads those that have none, however long they have been there. One that does not stand
+// by soon is reported as a health problem, until it does.
 func TestLeaderComplains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newServer(vfs.NewMem())

@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// failReads is a disk on which no message can be read, for lack of descriptors.
+// failReads is a fault hook that fails every read of a message for lack of descriptors.
 func failReads(_ int, op vfs.Op, name string) error {
 	if (op == vfs.OpOpen || op == vfs.OpRead) && strings.HasSuffix(name, ".seg") {
 		return syscall.EMFILE
@@ -18,10 +18,10 @@ func failReads(_ int, op vfs.Op, name string) error {
 	return nil
 }
 
-// The process has run out of file descriptors when messages are to be delivered, for the
-// first time or again. The pull waits, nothing is given up, and the consumer goes on by
-// itself when there are some again. [J-45]
-func TestConsumerGoesOnWhenItCanRead(t *testing.T) {
+// The process has run out of file descriptors when messages are to be delivered, for the first time or again.
+// The pull waits, no message is dropped, and the consumer resumes by itself when descriptors are available
+// again. [J-45]
+func TestConsumerResumesWhenItCanRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
 		b := startBench(t, disk, nil)
@@ -36,7 +36,7 @@ func TestConsumerGoesOnWhenItCanRead(t *testing.T) {
 		b = startBench(t, faults, nil)
 		faults.SetHook(failReads)
 		b.send(got[0].reply, "", "", []byte("-NAK"))
-		in := b.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "", []byte(`{"batch":2,"expires":60000000000}`))
+		in := b.request("$JS.API.CONSUMER.MSG.NEXT.S.C", "", []byte(`{"batch":2,"expires":60000000000}`))
 		<-time.After(5500 * time.Millisecond) // between two attempts: during one, only the second message could be read
 		if m, ok := in.poll(); ok {
 			t.Errorf("it could not be read, and there is %+v", m)
@@ -60,8 +60,8 @@ func restartUnreadable(t *testing.T, b *bench, disk vfs.FS) (*bench, *vfs.Faults
 	return b, faults
 }
 
-// A message that cannot be read at the moment is not taken for one that is not there: a get does not say
-// so, and a publisher that expects none is refused. [J-66]
+// A message that cannot be read at the moment is not treated as absent: a get does not return "not found", and
+// a publisher that expects none is refused. [J-66]
 func TestUnreadableMessageIsNotAbsent(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -69,9 +69,9 @@ func TestUnreadableMessageIsNotAbsent(t *testing.T) {
 	fill(t, b, "s.a")
 	b, _ = restartUnreadable(t, b, disk)
 	for _, request := range []string{`{"seq":1}`, `{"last_by_subj":"s.a"}`, `{"seq":1,"batch":5}`, `{"multi_last":["s.*"]}`} {
-		m, err := b.ask("$JS.API.DIRECT.GET.S", "", []byte(request)).next()
+		m, err := b.request("$JS.API.DIRECT.GET.S", "", []byte(request)).next()
 		if err != nil || !strings.Contains(m.header, "500 message cannot be read at the moment") {
-			t.Errorf("%s is answered with %q, %v", request, m.header, err)
+			t.Errorf("%s gets the response %q, %v", request, m.header, err)
 		}
 	}
 	if err := b.call("STREAM.MSG.GET.S", map[string]any{"seq": 1}, nil); code(err) != 10051 {
@@ -82,28 +82,29 @@ func TestUnreadableMessageIsNotAbsent(t *testing.T) {
 	}
 }
 
-// A counter whose value cannot be read refuses to count, and goes on from that value later.
-func TestUnreadableCounterDoesNotBeginAnew(t *testing.T) {
+// A counter whose value cannot be read refuses to count, and continues from that value later.
+func TestUnreadableCounterDoesNotRestart(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"n"}, "allow_msg_counter": true}))
 	add := func() string {
-		m, err := b.ask("n", headerBlock("Nats-Incr", "+5"), nil).next()
+		m, err := b.request("n", headerBlock("Nats-Incr", "+5"), nil).next()
 		must(t, err)
 		return m.payload
 	}
 	add()
 	b, faults := restartUnreadable(t, b, disk)
-	if answer := add(); !strings.Contains(answer, "cannot be read at the moment") {
-		t.Errorf("without its value it answers %s", answer)
+	if response := add(); !strings.Contains(response, "cannot be read at the moment") {
+		t.Errorf("without its value the response is %s", response)
 	}
 	faults.SetHook(nil)
-	if answer := add(); !strings.Contains(answer, `"val":"10"`) {
-		t.Errorf("afterwards it answers %s", answer)
+	if response := add(); !strings.Contains(response, `"val":"10"`) {
+		t.Errorf("afterwards the response is %s", response)
 	}
 }
 
-// A schedule that cannot be read fires when it can, whichever read of a start fails, and if all do at its time.
+// A schedule that cannot be read fires when it can, whichever read fails at startup, and also if all reads
+// fail when it is due.
 func TestUnreadableScheduleFiresLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()

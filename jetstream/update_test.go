@@ -26,8 +26,8 @@ func holds(t *testing.T, b *bench, when string, messages, first uint64) {
 	}
 }
 
-// A stream that discards new messages is given lower limits: it keeps all that it
-// has, over a restart too, and refuses more until there is room. [J-12] [J-25]
+// A stream that discards new messages is given lower limits: it keeps all that it has, over a restart too, and
+// refuses more until there is space. [J-12] [J-25]
 func TestLowerLimitsKeepMessages(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -48,8 +48,8 @@ func TestLowerLimitsKeepMessages(t *testing.T) {
 	fill(t, b, "a.4")
 }
 
-// A stream with limits becomes one of interest: what its consumers have acknowledged
-// goes, what one of them still needs and what none of them wants stays. [J-12] [J-27]
+// A limits stream becomes an interest stream: the messages that its consumers have acknowledged are removed.
+// Those that a consumer still needs stay, as do those that match no consumer. [J-12] [J-27]
 func TestLimitsBecomeInterest(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	config := streamConfig{"name": "S", "subjects": []string{"a.*"}}
@@ -70,8 +70,8 @@ func TestLimitsBecomeInterest(t *testing.T) {
 	holds(t, b, "without the consumer", 1, 3)
 }
 
-// A rollup that nobody waits for is not stored, but what it replaces goes: a consumer that
-// is made later would take it for the last word. [J-27]
+// A rollup that no consumer is interested in is not stored, but the messages that it replaces are removed: a
+// later consumer would take them for the current values. [J-27]
 func TestUnwantedRollup(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	config := streamConfig{"name": "S", "subjects": []string{"a.*"}, "allow_rollup_hdrs": true}
@@ -89,8 +89,8 @@ func TestUnwantedRollup(t *testing.T) {
 	}
 }
 
-// A limit for consumers refuses those that ask for more, not those without a limit of
-// their own: they may be made beside it, and the stream can still be changed. [J-12]
+// A stream's consumer limit refuses consumers that ask for more, but not those without a limit of their own:
+// they can still be created, and the stream can still be updated. [J-12]
 func TestConsumerLimitsOfStreams(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	config := streamConfig{"name": "S", "subjects": []string{"a.*"}}
@@ -128,8 +128,8 @@ func TestPromotedMirrorIsUpdated(t *testing.T) {
 	}
 }
 
-// The first sequence is that of an empty new stream. Changed later it moves nothing,
-// and consumers begin where the stream does. [J-34]
+// first_seq applies only to a new, empty stream. Changing it later moves nothing, and consumers begin where
+// the stream does. [J-34]
 func TestFirstSequenceChangedLater(t *testing.T) {
 	disk := vfs.NewMem()
 	b := startBench(t, disk, nil)
@@ -151,19 +151,19 @@ func TestFirstSequenceChangedLater(t *testing.T) {
 	}
 }
 
-// A consumer that has nothing to deliver gets other filters: it delivers what they match
-// behind its last delivery, also if it came before the change. [J-32]
+// When an idle consumer's filters are updated, it delivers the matching messages after its last delivery,
+// including those stored before the update. [J-32]
 func TestOtherFiltersMatchWhatIsThere(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"k.*"}, "retention": "workqueue"}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "filter_subject": "k.1"}))
-	in := b.ask(api.Prefix+api.PullPrefix+"S.C", "", []byte(`{"batch":1}`))
+	in := b.request(api.Prefix+api.PullPrefix+"S.C", "", []byte(`{"batch":1}`))
 	defer in.close()
 	fill(t, b, "k.1", "k.2", "k.3")
 	if m, err := in.next(); err != nil || m.seq() != 1 {
 		t.Fatalf("a message of the first filter: %+v, %v", m, err)
 	}
-	second := b.ask(api.Prefix+api.PullPrefix+"S.C", "", []byte(`{"batch":1}`))
+	second := b.request(api.Prefix+api.PullPrefix+"S.C", "", []byte(`{"batch":1}`))
 	defer second.close()
 	if info, err := b.consumerInfo("S", "C"); err != nil || info.NumWaiting != 1 || info.NumPending != 0 {
 		t.Fatalf("with the first filter: %+v, %v; want a pull that waits", info, err)
@@ -175,8 +175,7 @@ func TestOtherFiltersMatchWhatIsThere(t *testing.T) {
 	fetchAll(t, b, "afterwards", 3)
 }
 
-// Times that are further away than Unix nanoseconds can say are far away, not in the
-// past.
+// Times beyond the range of Unix nanoseconds count as the far future, not as the past.
 func TestFarAwayTimes(t *testing.T) {
 	const forever int64 = 1<<63 - 1
 	b := startBench(t, vfs.NewMem(), nil)
@@ -188,7 +187,7 @@ func TestFarAwayTimes(t *testing.T) {
 		}
 	}
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "ack_wait": forever}))
-	in := b.ask(api.Prefix+api.PullPrefix+"S.C", "", []byte(`{"batch":2,"expires":9223372036854775807}`))
+	in := b.request(api.Prefix+api.PullPrefix+"S.C", "", []byte(`{"batch":2,"expires":9223372036854775807}`))
 	defer in.close()
 	if m, err := in.next(); err != nil || m.seq() != 1 {
 		t.Errorf("a pull without an end gets %+v, %v", m, err)

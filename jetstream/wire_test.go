@@ -9,9 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// A wire connects the accounts of two benches, as a leafnode link does with two
-// servers of different domains: the hub copies streams of the edge, whose API it
-// finds below FAR.API.
+// A wire connects the accounts of two benches, as a leafnode link does with two servers of different domains:
+// the hub sources streams of the edge, whose API it finds below FAR.API.
 type wire struct {
 	edge, hub     *bench
 	toEdge, toHub *lane
@@ -19,7 +18,7 @@ type wire struct {
 	fromEdge      map[string]*core.Subscription // owned by toEdge
 }
 
-// farInterest knows what the hub's account listens to of what an edge may send.
+// farInterest tracks the hub's subscriptions to the subjects that an edge may send to.
 type farInterest struct {
 	mu       sync.Mutex
 	subjects map[string]int32
@@ -72,7 +71,7 @@ func (f *farInterest) connect(edge, hub *bench) (*wire, error) {
 	return w, nil
 }
 
-// interest has messages of a subject brought to the hub, or no more.
+// interest starts or stops forwarding a subject to the hub.
 func (w *wire) interest(subj string, some bool) {
 	if old := w.fromEdge[subj]; old != nil {
 		w.edge.account.Unhandle(old)
@@ -91,13 +90,13 @@ func (w *wire) interest(subj string, some bool) {
 	w.fromEdge[subj] = sub
 }
 
-// die has the wire take everything and bring nothing.
+// die makes the wire drop all messages silently.
 func (w *wire) die() {
 	w.toEdge.end()
 	w.toHub.end()
 }
 
-// cut ends the wire, and what is on its way.
+// cut closes the wire and drops the messages in flight.
 func (f *farInterest) cut() {
 	f.mu.Lock()
 	w := f.wire
@@ -117,7 +116,7 @@ func (f *farInterest) cut() {
 	}
 }
 
-// lane does on one side of the wire what comes from the other, in order.
+// lane runs, in order, the work that one side of the wire sends to the other.
 type lane struct {
 	publish *core.Publisher
 	more    chan struct{}

@@ -13,9 +13,9 @@ func TestFewMessagesAreStoredAtOnce(t *testing.T) {
 	for _, storage := range []string{"memory", "file"} {
 		must(t, b.createStream(streamConfig{"name": storage, "subjects": []string{storage}, "storage": storage}))
 		atOnce := 0
-		const tries = 1000 // the stream's goroutine may be about to rest
+		const tries = 1000 // the stream's goroutine may be about to park
 		for range tries {
-			in := b.ask(storage, "", nil)
+			in := b.request(storage, "", nil)
 			if _, ok := in.poll(); ok {
 				atOnce++
 			} else if _, err := in.next(); err != nil {

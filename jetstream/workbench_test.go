@@ -20,25 +20,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// bench is a workbench: an engine with one account on some disk, and a client in
-// the same process, which publishes through the core and hears answers in inboxes.
+// bench is a workbench: an engine with one account on some disk, and a client in the same process, which
+// publishes through the core and receives responses in inboxes.
 type bench struct {
 	group   *group.Group
 	broker  *core.Broker
 	account *core.Account
 	engine  *Engine
 	publish *core.Publisher // of the test's goroutine
-	off     chan struct{}   // closed when nothing will be answered any more
+	off     chan struct{}   // closed when no more responses will arrive
 	logged  *testutil.Log
-	dying   atomic.Bool // refusals are only due to the engine's end
+	dying   atomic.Bool // errors are due to the engine's shutdown
 
 	mu      sync.Mutex
-	inboxes map[string]*inboxOf
+	inboxes map[string]*inbox
 	last    int
 }
 
-// inboxOf collects what is sent to one reply subject.
-type inboxOf struct {
+// inbox collects what is sent to one reply subject.
+type inbox struct {
 	subject string
 	bench   *bench
 	arrived chan struct{}
@@ -60,17 +60,17 @@ func (m *message) status() string {
 }
 
 var (
-	errSilent = errors.New("no answer")
+	errSilent = errors.New("no response")
 	errOff    = errors.New("the power is off")
 )
 
-// patience is how long a test waits for what must come at once.
-const patience = 20 * time.Second
+// waitTimeout is how long a test waits for something that should happen at once.
+const waitTimeout = 20 * time.Second
 
 // newBench starts an engine on a disk.
 func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserver) (*bench, error) {
 	log := new(testutil.Log)
-	b := &bench{group: new(group.Group), off: make(chan struct{}), logged: log, inboxes: map[string]*inboxOf{}}
+	b := &bench{group: new(group.Group), off: make(chan struct{}), logged: log, inboxes: map[string]*inbox{}}
 	b.broker = core.New(b.group, log)
 	system := b.broker.Account("$SYS")
 	b.account = b.broker.Account("APP")
@@ -83,7 +83,7 @@ func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserv
 	for _, w := range watch {
 		b.broker.AddSubscriptionObserver(w)
 	}
-	nobody, _ := net.Pipe() // no answer goes by the connection
+	nobody, _ := net.Pipe() // no response goes through the connection
 	b.publish = b.broker.NewConn(nobody, core.KindClient, nil).Publisher()
 	export := &core.Export{Subject: "$JS.API.>", Service: true}
 	var list []*core.ServiceImport
@@ -117,7 +117,7 @@ func startBench(t testing.TB, fs vfs.FS, change func(*Options)) *bench {
 	return b
 }
 
-// stop ends the engine. What it has answered by then is in the inboxes.
+// stop stops the engine. All responses that it has sent are in the inboxes then.
 func (b *bench) stop() {
 	b.engine.Stop()
 	b.broker.CloseAll(protocol.ServerShutdown)
@@ -131,7 +131,7 @@ func (b *bench) receive(_ *core.Publisher, s *core.Subscription, m *core.Msg) bo
 	return in != nil && in.add(m)
 }
 
-func (in *inboxOf) add(m *core.Msg) bool {
+func (in *inbox) add(m *core.Msg) bool {
 	subj := m.Subject
 	if len(m.Deliver) > 0 {
 		subj = m.Deliver
@@ -147,18 +147,18 @@ func (in *inboxOf) add(m *core.Msg) bool {
 }
 
 // inbox makes a reply subject.
-func (b *bench) inbox() *inboxOf {
+func (b *bench) inbox() *inbox {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last++
-	in := &inboxOf{subject: fmt.Sprintf("_INBOX.%d", b.last), bench: b, arrived: make(chan struct{}, 1)}
+	in := &inbox{subject: fmt.Sprintf("_INBOX.%d", b.last), bench: b, arrived: make(chan struct{}, 1)}
 	b.inboxes[in.subject] = in
 	return in
 }
 
 // listen collects what is sent to a subject.
-func (b *bench) listen(subj string) *inboxOf {
-	in := &inboxOf{subject: subj, bench: b, arrived: make(chan struct{}, 1)}
+func (b *bench) listen(subj string) *inbox {
+	in := &inbox{subject: subj, bench: b, arrived: make(chan struct{}, 1)}
 	var err error
 	in.sub, err = b.account.Handle(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool { return in.add(m) })
 	if err != nil {
@@ -167,8 +167,8 @@ func (b *bench) listen(subj string) *inboxOf {
 	return in
 }
 
-// close ends the inbox: nobody is there any more.
-func (in *inboxOf) close() {
+// close unsubscribes the inbox.
+func (in *inbox) close() {
 	in.bench.mu.Lock()
 	defer in.bench.mu.Unlock()
 	delete(in.bench.inboxes, in.subject)
@@ -178,11 +178,11 @@ func (in *inboxOf) close() {
 }
 
 // next waits for a message.
-func (in *inboxOf) next() (message, error) {
+func (in *inbox) next() (message, error) {
 	if m, ok := in.poll(); ok {
 		return m, nil
 	}
-	late := time.NewTimer(patience)
+	late := time.NewTimer(waitTimeout)
 	defer late.Stop()
 	for {
 		select {
@@ -201,8 +201,8 @@ func (in *inboxOf) next() (message, error) {
 	}
 }
 
-// poll takes a message that is there.
-func (in *inboxOf) poll() (message, bool) {
+// poll returns the next message if one has arrived.
+func (in *inbox) poll() (message, bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(in.list) == 0 {
@@ -233,7 +233,7 @@ func headerBlock(pairs ...string) string {
 	return s.String() + "\r\n"
 }
 
-// pubAck is the answer to a publish.
+// pubAck is the response to a publish.
 type pubAck struct {
 	Stream    string     `json:"stream"`
 	Seq       uint64     `json:"seq"`
@@ -243,8 +243,8 @@ type pubAck struct {
 	Error     *api.Error `json:"error"`
 }
 
-// ask publishes with an inbox of its own.
-func (b *bench) ask(subj, header string, payload []byte) *inboxOf {
+// request publishes a message with a new inbox as its reply subject.
+func (b *bench) request(subj, header string, payload []byte) *inbox {
 	in := b.inbox()
 	if !b.send(subj, in.subject, header, payload) {
 		in.add(&core.Msg{Wire: []byte(api.HeaderVersion + " 503\r\n\r\n\r\n"), HdrLen: len(api.HeaderVersion) + 8})
@@ -252,9 +252,8 @@ func (b *bench) ask(subj, header string, payload []byte) *inboxOf {
 	return in
 }
 
-// ack waits for the answer to a publish. Its error is that of the stream, or
-// says why there is no answer.
-func (in *inboxOf) ack() (pubAck, error) {
+// ack waits for the response to a publish. Its error is that of the stream, or says why there is no response.
+func (in *inbox) ack() (pubAck, error) {
 	var a pubAck
 	m, err := in.next()
 	in.close()
@@ -276,7 +275,7 @@ func (in *inboxOf) ack() (pubAck, error) {
 	return a, nil
 }
 
-// refusal returns what an answer with an error means.
+// refusal returns the error of a response, or errOff if the engine is shutting down.
 func (b *bench) refusal(err error) error {
 	if b.dying.Load() {
 		return errOff
@@ -286,10 +285,10 @@ func (b *bench) refusal(err error) error {
 
 // put publishes and waits for the acknowledgement.
 func (b *bench) put(subj, payload string, header ...string) (pubAck, error) {
-	return b.ask(subj, headerBlock(header...), []byte(payload)).ack()
+	return b.request(subj, headerBlock(header...), []byte(payload)).ack()
 }
 
-// call makes an API call and decodes the answer.
+// call sends an API request and decodes the response.
 func (b *bench) call(subj string, body, into any) error {
 	var text []byte
 	if body != nil {
@@ -298,7 +297,7 @@ func (b *bench) call(subj string, body, into any) error {
 			return err
 		}
 	}
-	in := b.ask(api.Prefix+subj, "", text)
+	in := b.request(api.Prefix+subj, "", text)
 	defer in.close()
 	m, err := in.next()
 	if err != nil {
@@ -311,7 +310,7 @@ func (b *bench) call(subj string, body, into any) error {
 		Error *api.Error `json:"error"`
 	}
 	if err := json.Unmarshal([]byte(m.payload), &head); err != nil {
-		return fmt.Errorf("answer %q: %w", m.payload, err)
+		return fmt.Errorf("response %q: %w", m.payload, err)
 	}
 	if head.Error != nil {
 		return b.refusal(head.Error)
@@ -322,7 +321,7 @@ func (b *bench) call(subj string, body, into any) error {
 	return json.Unmarshal([]byte(m.payload), into)
 }
 
-// streamConfig is what the tests say of a stream.
+// streamConfig is a stream configuration as JSON fields.
 type streamConfig map[string]any
 
 func (b *bench) createStream(cfg streamConfig) error {
@@ -346,7 +345,7 @@ func (b *bench) streamInfo(name string) (*api.StreamInfo, error) {
 	return &resp.StreamInfo, err
 }
 
-// fetch pulls up to n messages that are there. What is no message ends it.
+// fetch pulls up to n messages that are there. A status message ends the pull.
 func (b *bench) fetch(stream, consumer string, n int) ([]message, error) {
 	in := b.inbox()
 	defer in.close()

@@ -11,25 +11,25 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// An origin whose consumer sends heartbeats, and no messages though it has some, is asked for
-// another one after a while. nats-server 2.9 does that now and then, when a link was away.
-func TestStalledOriginIsAskedAgain(t *testing.T) {
+// If the origin's consumer sends heartbeats but none of its pending messages, the source creates a new one
+// after a while. nats-server 2.9 sometimes does that after a link was down.
+func TestStalledOriginGetsANewConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBench(t, vfs.NewMem(), nil)
-		calls := b.listen("FAR.API.CONSUMER.CREATE.FROM")
-		defer calls.close()
+		requests := b.listen("FAR.API.CONSUMER.CREATE.FROM")
+		defer requests.close()
 		must(t, b.createStream(streamConfig{"name": "COPY", "sources": []any{
 			map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}},
 		}}))
-		deliver, asked := "", 0
+		deliver, created := "", 0
 		for began := time.Now(); time.Since(began) < 20*time.Minute; <-time.After(time.Second) {
-			if m, ok := calls.poll(); ok {
+			if m, ok := requests.poll(); ok {
 				var r api.ConsumerRequest
 				must(t, json.Unmarshal([]byte(m.payload), &r))
-				deliver, asked = r.Config.DeliverSubject, asked+1
+				deliver, created = r.Config.DeliverSubject, created+1
 				b.send(m.reply, "", "", fmt.Appendf(nil, `{"config":{"ack_policy":"none","deliver_subject":%q},"num_pending":1}`, deliver))
 				synctest.Wait()
-				if asked == 3 {
+				if created == 3 {
 					b.send(deliver, fmt.Sprintf("$JS.ACK.FROM.C.1.1.1.%d.0", time.Now().UnixNano()), "", []byte("it comes"))
 					synctest.Wait()
 					break
@@ -39,8 +39,8 @@ func TestStalledOriginIsAskedAgain(t *testing.T) {
 		}
 		info, err := b.streamInfo("COPY")
 		must(t, err)
-		if info.State.Messages != 1 || asked != 3 {
-			t.Errorf("the copy has %d messages after %d consumers", info.State.Messages, asked)
+		if info.State.Messages != 1 || created != 3 {
+			t.Errorf("the sourcing stream has %d messages after %d consumers", info.State.Messages, created)
 		}
 	})
 }

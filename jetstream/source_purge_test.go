@@ -11,10 +11,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A key is purged while the copy is away, and the marker expires before the copy is back.
-// The copy keeps it, for the origin may as well have lost it, and the log names it: unless
-// a limit may have removed it, or the copy does not obey markers. [J-94] [J-97]
-func TestPurgedWhileCopyWasAway(t *testing.T) {
+// A key is purged while the sourcing stream is disconnected, and the marker expires before it reconnects. The
+// sourcing stream keeps the key, since the origin may also have lost it. The log names the key, unless a limit
+// may have removed it or the sourcing stream does not allow rollups. [J-94] [J-97]
+func TestPurgedWhileSourceWasDisconnected(t *testing.T) {
 	purge := func(keys ...string) func(*pair) error {
 		return func(p *pair) error {
 			for _, key := range keys {
@@ -32,16 +32,16 @@ func TestPurgedWhileCopyWasAway(t *testing.T) {
 	for name, c := range map[string]struct {
 		keys   string
 		origin streamConfig // what differs
-		copy   func(streamConfig)
+		hub    func(streamConfig)
 		away   func(*pair) error
 		want   string // in the log
 	}{
 		"one key of several":       {keys: "a b c", away: purge("a.b"), want: `only this stream has: 1, such as "a.b"`},
-		"the first, in a mirror":   {keys: "a b c", copy: mirror, away: purge("a.a"), want: `only this stream has: 1, such as "a.a"`},
-		"the copy obeys no marker": {keys: "a b", copy: func(c streamConfig) { c["allow_rollup_hdrs"] = false }, away: purge("a.a")},
+		"the first, in a mirror":   {keys: "a b c", hub: mirror, away: purge("a.a"), want: `only this stream has: 1, such as "a.a"`},
+		"rollups are not allowed":  {keys: "a b", hub: func(c streamConfig) { c["allow_rollup_hdrs"] = false }, away: purge("a.a")},
 		"a limit may have done it": {keys: "a b", origin: streamConfig{"max_msgs": 100}, away: purge("a.a")},
-		"it was too old":           {keys: "a b", origin: streamConfig{"max_age": 20 * time.Second}, copy: mirror, away: purge()},
-		"the stream was purged": {keys: "a b c", copy: mirror, want: "only this stream has: 3", away: func(p *pair) error {
+		"it was too old":           {keys: "a b", origin: streamConfig{"max_age": 20 * time.Second}, hub: mirror, away: purge()},
+		"the stream was purged": {keys: "a b c", hub: mirror, want: "only this stream has: 3", away: func(p *pair) error {
 			for range 5 {
 				if _, err := p.edge.put("a.a", "more"); err != nil {
 					return err
@@ -69,8 +69,8 @@ func TestPurgedWhileCopyWasAway(t *testing.T) {
 				origin["name"], origin["subjects"] = "FROM", []string{"a.*"}
 				check(p.edge.createStream(origin))
 				far["name"], far["sources"] = "COPY", []any{map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}}
-				if c.copy != nil {
-					c.copy(far)
+				if c.hub != nil {
+					c.hub(far)
 				}
 				check(p.hub.createStream(far))
 				for key := range strings.FieldsSeq(c.keys) {
@@ -87,7 +87,7 @@ func TestPurgedWhileCopyWasAway(t *testing.T) {
 				<-time.After(time.Minute)
 				for key := range strings.FieldsSeq(c.keys + " new") {
 					if last := p.hub.engine.account("APP").stream("COPY").Messages.NumPending(store.NewFilter("a."+key), 1); last != 1 {
-						t.Errorf("the copy has %d messages of %s, want 1", last, key)
+						t.Errorf("the sourcing stream has %d messages of %s, want 1", last, key)
 					}
 				}
 				if logged := fmt.Sprint(p.hub.logged); strings.Contains(logged, "only this stream has") != (c.want != "") || !strings.Contains(logged, c.want) {

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A consumer forgets that it has given up a message when the message is gone. [J-45]
+// A consumer forgets a message that has reached max_deliver when the message is removed. [J-45]
 func TestGivenUpIsForgottenWithItsMessage(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "max_msgs": 4}))
@@ -36,8 +36,8 @@ func TestGivenUpIsForgottenWithItsMessage(t *testing.T) {
 	remembers("a purge", 0)
 }
 
-// A message that had been given up leaves a work queue when a client ends it after all,
-// and the consumer forgets it. Who looks for dead letters hears why. [J-45]
+// A message that has reached max_deliver leaves a work queue on a late ACK or TERM, and the consumer forgets
+// it. A TERM publishes an advisory with its reason. [J-45]
 func TestGivenUpIsEndedLate(t *testing.T) {
 	for _, end := range []string{"+ACK", "+TERM bad"} {
 		b := startBench(t, vfs.NewMem(), nil)
@@ -57,19 +57,19 @@ func TestGivenUpIsEndedLate(t *testing.T) {
 			t.Errorf("%s: %d redelivered, %v; want none", end, info.NumRedelivered, err)
 		}
 		holds(t, b, end, 0, 2)
-		told := ""
+		advisories := ""
 		for m, some := dead.poll(); some; m, some = dead.poll() {
-			told += m.payload
+			advisories += m.payload
 		}
-		if want := strings.Count(end, "bad"); strings.Count(told, `"reason":"bad"`) != want || strings.Count(told, `"deliveries":2`) != want {
-			t.Errorf("%s: %q is told", end, told)
+		if want := strings.Count(end, "bad"); strings.Count(advisories, `"reason":"bad"`) != want || strings.Count(advisories, `"deliveries":2`) != want {
+			t.Errorf("%s: the advisories are %q", end, advisories)
 		}
 	}
 }
 
-// A purge moves consumers to the first message also when the limits have removed all
-// that it names: a reset goes on from there.
-func TestPurgeOfWhatIsGone(t *testing.T) {
+// A purge moves consumers to the first message even if limits have already removed everything that it covers:
+// a reset starts from there.
+func TestPurgeOfRemovedMessages(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "max_msgs": 1}))
 	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
@@ -80,9 +80,9 @@ func TestPurgeOfWhatIsGone(t *testing.T) {
 	}
 }
 
-// A message that is gone no longer waits for its acknowledgement, also when the consumer's
-// filter has changed since: the next one takes its place at once. [J-42]
-func TestGoneMessagesMakeRoom(t *testing.T) {
+// A removed message is no longer pending, even if the consumer's filter has changed since: the next one takes
+// its place at once. [J-42]
+func TestRemovedMessagesAreNotAckPending(t *testing.T) {
 	for name, remove := range map[string]func(b *bench) error{
 		"deleted": func(b *bench) error { return b.call("STREAM.MSG.DELETE.S", map[string]any{"seq": 1}, nil) },
 		"purged":  func(b *bench) error { return b.call("STREAM.PURGE.S", map[string]any{"filter": "a"}, nil) },
@@ -107,9 +107,9 @@ func TestGoneMessagesMakeRoom(t *testing.T) {
 	}
 }
 
-// What an interest stream lets go because a consumer's filter has changed waits for no
-// acknowledgement either. [J-27] [J-42]
-func TestNewFilterMakesRoom(t *testing.T) {
+// A message that an interest stream removes after a consumer's filter has changed is no longer pending either.
+// [J-27] [J-42]
+func TestNewFilterReleasesAckPending(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a", "b"}, "retention": "interest"}))
 	cfg := map[string]any{"durable_name": "C", "ack_policy": "explicit", "max_ack_pending": 1}
@@ -126,8 +126,7 @@ func TestNewFilterMakesRoom(t *testing.T) {
 	}
 }
 
-// An interest stream keeps nothing that comes before the start of all its consumers.
-// [J-27]
+// An interest stream keeps no message that precedes the start sequences of all its consumers. [J-27]
 func TestNothingIsKeptBeforeTheStart(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a", "b"}, "retention": "interest"}))
