@@ -93,7 +93,7 @@ var defaultsElsewhere = map[string]string{
 	"leafnode-proxy/timeout":                     "leafnode.defaultProxy",
 	"jetstream/max_buffered_msgs":                "jetstream.defaultMaxBufferedMsgs",
 	"jetstream/max_buffered_size":                "jetstream.defaultMaxBufferedBytes",
-	"jetstream/request_queue_limit":              "jetstream.defaultMaxCalls",
+	"jetstream/request_queue_limit":              "jetstream.defaultMaxRequests",
 	"jetstream-limits/default_max_consumers":     "jetstream/api.defaultMaxConsumers",
 	"batch-limits/max_msgs":                      "jetstream/api.defaultBatchMsgs",
 	"batch-limits/max_inflight_per_stream":       "jetstream/api.defaultBatchPerStream",

@@ -204,7 +204,7 @@ func TestStrangersAtTheGatewayPort(t *testing.T) {
 		`CONNECT {"gateway":"GX"|`:  "",
 		"\x16\x03\x01":              "-ERR",
 	} {
-		if answer := harness.FirstAnswer(t, a.GatewayAddr(), hello); !strings.HasPrefix(answer, want) || want == "" && answer != "" {
+		if answer := harness.FirstResponse(t, a.GatewayAddr(), hello); !strings.HasPrefix(answer, want) || want == "" && answer != "" {
 			t.Errorf("%q was answered %q, want %q", hello, answer, want)
 		}
 	}

@@ -63,7 +63,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, Halted: acc.reopenHalted,
-		Readers: source.NewReaders(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), Folder: acc.directory}),
+		Readers: source.NewReaders(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
 	}
 	return acc
 }

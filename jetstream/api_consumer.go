@@ -42,7 +42,7 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 		if made = s.Consumer(q.Name); made == had {
 			made = nil
 		}
-		if made == nil || !layout.Passing(made.Config()) {
+		if made == nil || !layout.IsShortLived(made.Config()) {
 			s.RequireCommit()
 		}
 	}, func() {
@@ -81,7 +81,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	if old := s.Consumer(q.Name); old != nil {
 		return changeConsumer(s, old, q)
 	}
-	if why := s.WhyOffline(q.Name); why != "" {
+	if why := s.OfflineReason(q.Name); why != "" {
 		return nil, api.ErrConsumerOfflineReason.With(why)
 	}
 	if q.Action == api.UpdateOnly {
@@ -162,7 +162,7 @@ func (acc *account) admitsAnotherConsumer(s *stream.Stream, cfg *api.ConsumerCon
 	if limit <= 0 {
 		limit = acc.engine.opts.Limits.DefaultMaxConsumers
 	}
-	return consumer.Copying(cfg) || limit <= 0 || others < limit
+	return consumer.FeedsStream(cfg) || limit <= 0 || others < limit
 }
 
 // checkWorkQueue returns an error if the stream is a work queue that may not have this new consumer.
@@ -172,7 +172,7 @@ func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	}
 	var others []*api.ConsumerConfig
 	for _, c := range s.SortedConsumers() {
-		if !consumer.Copying(c.Config()) {
+		if !consumer.FeedsStream(c.Config()) {
 			others = append(others, c.Config())
 		}
 	}
@@ -194,7 +194,7 @@ func (r *request) consumerBy(run func(*stream.Stream, func()) error, fn func(s *
 	failed := run(s, func() {
 		if c := s.Consumer(name); c != nil {
 			err = fn(s, c)
-		} else if why := s.WhyOffline(name); why != "" {
+		} else if why := s.OfflineReason(name); why != "" {
 			err = api.ErrConsumerOfflineReason.With(why)
 		}
 	})
@@ -330,7 +330,7 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 		}
 	}
 	err := r.consumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
-		if consumer.Copying(c.Config()) {
+		if consumer.FeedsStream(c.Config()) {
 			if err := r.identifyStream(s); err != nil {
 				return err
 			}

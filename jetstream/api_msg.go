@@ -39,7 +39,7 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	}
 	resp.Message = &api.StoredMsg{Subject: string(rec.Subject), Seq: rec.Seq, Data: rec.Payload, Time: clock.UnixTime(rec.Time)}
 	if !q.NoHeaders {
-		resp.Message.Header = events.StripHeader(rec.Header)
+		resp.Message.Header = events.StripLifecycleHeaders(rec.Header)
 	}
 	return nil
 }

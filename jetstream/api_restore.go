@@ -99,7 +99,7 @@ func (rs *restore) run() {
 	}
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr == nil {
-		rs.receiver.Answer(rs.written, body)
+		rs.receiver.Respond(rs.written, body)
 	}
 	rs.engine.advise(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
 		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}

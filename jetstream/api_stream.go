@@ -324,7 +324,7 @@ func (acc *account) changeStream(s *stream.Stream, next *api.StreamConfig) *api.
 	if err := acc.assignMoved(s, next); err != nil {
 		return err
 	}
-	err := s.ForgetSources(next)
+	err := s.RecordDroppedSources(next)
 	if err == nil && acc.replica(s) == nil { // replicas save it once it is committed
 		err = s.Save(next)
 	}

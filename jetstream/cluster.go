@@ -95,13 +95,13 @@ func (e *Engine) startCluster() error {
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
 		Server: e.opts.ServerName, System: e.system.Name(), Size: e.opts.ClusterSize, Count: e.opts.CountServers, Log: e.log, Place: ce.describePlace,
-		Store:    file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
-		Unsynced: !e.opts.SyncAlways,
-		Send:     ce.rpc.SendGroups,
-		Tell:     func(m []byte) { ce.rpc.Send(rpc.All, m) },
-		Join:     ce.joinGroup,
-		Left:     func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, SetBack: e.opts.Restart,
-		Led: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
+		Store:     file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
+		Unsynced:  !e.opts.SyncAlways,
+		Send:      ce.rpc.SendGroups,
+		Broadcast: func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
+		Join:      ce.joinGroup,
+		LeftMeta:  func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, SetBack: e.opts.Restart,
+		BecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
 		Committed: func(k meta.Key, rec *meta.Record) {
 			ce.assignments.Note(k, rec)
 			ce.indexSubjects(k)
@@ -116,7 +116,7 @@ func (e *Engine) startCluster() error {
 		return err
 	}
 	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, Blocks: ce.regroup.BlocksStream, Admit: e.admitAssigned}
-	ce.placer.Recall(ce.node)
+	ce.placer.LoadPlaces(ce.node)
 	ce.lostMeta = !ce.node.StartedWithMeta() && e.standby.formerLeader() == ""
 	e.cluster.Store(ce)
 	ce.leaderSeen.Store(time.Now().UnixNano())
@@ -125,7 +125,7 @@ func (e *Engine) startCluster() error {
 		ce.opening.Store(true)
 		ce.workers.Go("jetstream held streams", func() { ce.serveHeldStreams(leader) })
 	}
-	if err := ce.rpc.Open(ce.node.NotePeer, ce.elsewhere.NoteUse, ce.node); err != nil {
+	if err := ce.rpc.Open(ce.node.NotePeer, ce.elsewhere.NoteUsage, ce.node); err != nil {
 		return errors.Join(err, ce.node.Close())
 	}
 	e.broker.SetStreams(&ce.subjects)
@@ -168,7 +168,7 @@ func (ce *clusterEngine) describePlace() cluster.Place {
 
 // serveRPC handles another server's request.
 func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.Error) {
-	switch c.What {
+	switch c.Method {
 	case serveMethod:
 		return respondWith(c, func(f *forwarded) (any, *api.Error) {
 			ce.engine.serveForwarded(p, f)
@@ -204,7 +204,7 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 // respondWith decodes the body of a request and passes it to handle.
 func respondWith[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)) (any, *api.Error) {
 	q := new(Q)
-	if err := c.Read(q); err != nil {
+	if err := c.Decode(q); err != nil {
 		return nil, err
 	}
 	return handle(q)
@@ -290,7 +290,7 @@ func (ce *clusterEngine) maintain() {
 		if current && !ce.caughtUp.Load() && !ce.opening.Load() && ce.reconciler.IsSettled() { // only here are all replicas known to be open
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
 		}
-		ce.placer.Remember(ce.node)
+		ce.placer.SavePlaces(ce.node)
 	})
 }
 

@@ -104,7 +104,7 @@ func (acc *account) publishLost(rep *replica.Replica) {
 func (acc *account) warnLost(rep *replica.Replica, replicas []*api.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
 	a, st := ce.assignments.Live(acc.name, name), ce.node.State()
-	if a == nil || !rep.IsNewlyLost() {
+	if a == nil || !rep.IsNewlyLeaderless() {
 		return
 	}
 	var missing []string

@@ -39,7 +39,7 @@ type forwarding struct {
 // forward forwards the request to another server.
 func (r *request) forward(server string, h forwarding) *api.Error {
 	f := &forwarded{r.core.Name(), r.subject, r.reply, r.header, r.payload, r.info, h}
-	if err := r.engine.cluster.Load().rpc.Request(server, serveMethod, f); err != nil {
+	if err := r.engine.cluster.Load().rpc.Notify(server, serveMethod, f); err != nil {
 		return api.ErrStreamCreate.With(err)
 	}
 	r.responded = true

@@ -99,7 +99,7 @@ func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	}
 	have := []string{acc.engine.opts.ServerName}
 	for _, c := range rep.Progress() {
-		if have = append(have, c.Server); c.Learns() {
+		if have = append(have, c.Server); c.IsLearner() {
 			return true
 		}
 	}
@@ -265,7 +265,7 @@ func (ce *clusterEngine) forwardToMembers(p *core.Publisher, a *meta.Assignment,
 	for _, server := range a.Members {
 		if server == ce.engine.opts.ServerName {
 			ce.serve(p, f)
-		} else if err := ce.rpc.Request(server, serveMethod, f); err != nil {
+		} else if err := ce.rpc.Notify(server, serveMethod, f); err != nil {
 			ce.engine.log.Warnf("JetStream: %v", err)
 		}
 	}

@@ -122,7 +122,7 @@ func (ce *clusterEngine) releaseReads(p *core.Publisher, k readQueueKey, gets []
 				continue
 			}
 		} else if found != nil && found.Server != ce.engine.opts.ServerName {
-			if ce.rpc.Request(found.Server, readMethod, &forwardedRead{k.Key, g.DirectRequest}) == nil {
+			if ce.rpc.Notify(found.Server, readMethod, &forwardedRead{k.Key, g.DirectRequest}) == nil {
 				continue
 			}
 		}

@@ -242,7 +242,7 @@ func (acc *account) recoverOffline(name string) {
 // server. change is held.
 func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want *meta.Assignment) error {
 	if err := errors.Join(acc.closeStream(s), acc.quarantineReplica(s)); err != nil {
-		if layout.Look(acc.engine.opts.FS, s.Dir) == layout.HoldsStream { // a retry must not create a second one beside it
+		if layout.Inspect(acc.engine.opts.FS, s.Dir) == layout.HoldsStream { // a retry must not create a second one beside it
 			acc.reopenLater(s, err)
 		}
 		return err
@@ -250,7 +250,7 @@ func (acc *account) replaceReplica(s *stream.Stream, rep *replica.Replica, want 
 	if want.Group == "" || !slices.Contains(want.Members, acc.engine.opts.ServerName) {
 		return nil
 	}
-	return acc.openReplica(want, rep.IsWrong())
+	return acc.openReplica(want, rep.HasDiverged())
 }
 
 // isPartnerRemoved reports whether a replica is one of two, and the other one's server is lost and removed.

@@ -60,7 +60,7 @@ func (ce *clusterEngine) listObstacles() (list []cluster.Obstacle) {
 func (ce *clusterEngine) describeDifference(k meta.Key, want *meta.Assignment, others []raft.Progress) string {
 	members := []reconcile.Member{{Server: ce.engine.opts.ServerName}}
 	for i := range others {
-		members = append(members, reconcile.Member{Server: others[i].Server, Learner: others[i].Learns()})
+		members = append(members, reconcile.Member{Server: others[i].Server, Learner: others[i].IsLearner()})
 	}
 	st := ce.node.State()
 	return reconcile.Difference(want.Members, members, func(server string) string { return st.Obstacle(server, k) })

@@ -18,8 +18,8 @@ func (ce *clusterEngine) newRegroup() *migrate.Regrouper {
 	e := ce.engine
 	return migrate.NewRegrouper(migrate.RegroupOptions{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
-		Begin: ce.beginMigrated, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.held.Load() },
-		Attend: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
+		Bootstrap: ce.beginMigrated, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.held.Load() },
+		Reconcile: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
 		Has: func(k meta.Key, last uint64) bool {
 			acc := e.account(k.Account)
 			return acc != nil && acc.replica(acc.stream(k.Stream)).HasAll(last)
@@ -36,8 +36,8 @@ func (acc *account) holdMigrated(dir string, m *layout.PlacedMeta) bool {
 
 // beginMigrated starts a stream of a nats-server cluster from the chosen replica, to be replicated to other
 // servers.
-func (ce *clusterEngine) beginMigrated(b *migrate.Beginning) error {
-	c := b.Copy
+func (ce *clusterEngine) beginMigrated(b *migrate.BootstrapOrder) error {
+	c := b.Replica
 	acc := ce.engine.account(c.Account)
 	if acc == nil {
 		return errors.New("the account is not in use")
@@ -95,7 +95,7 @@ func (acc *account) completeReplicas(rep *replica.Replica, a *meta.Assignment) {
 			entry.Members = servers
 		}
 	}
-	if a.Migrated != nil && a.BootstrapServer != "" && slices.ContainsFunc(rep.Progress(), func(c raft.Progress) bool { return !c.Learns() }) && rep.Stream.SaveGroup(a.Group) == nil {
+	if a.Migrated != nil && a.BootstrapServer != "" && slices.ContainsFunc(rep.Progress(), func(c raft.Progress) bool { return !c.IsLearner() }) && rep.Stream.SaveGroup(a.Group) == nil {
 		entry.BootstrapServer = ""
 	}
 	if entry.BootstrapServer == a.BootstrapServer && len(entry.Members) == len(a.Members) {

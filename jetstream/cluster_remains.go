@@ -97,7 +97,7 @@ func (e *Engine) discardRemains(acc *account, dir string) error {
 			return err
 		}
 		acc.endOffline(path.Base(dir))
-	} else if err := layout.Discard(e.opts.FS, dir); errors.Is(err, layout.ErrForeign) {
+	} else if err := layout.Discard(e.opts.FS, dir); errors.Is(err, layout.ErrOtherFiles) {
 		e.log.Warnf("JetStream: %v and is left alone", err)
 	} else if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (e *Engine) discardRemains(acc *account, dir string) error {
 
 // readersFile returns the file of an account that has no JetStream on this server.
 func (e *Engine) readersFile(account string) layout.ReadersFile {
-	return layout.ReadersFile{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "readers"), Folder: func() string {
+	return layout.ReadersFile{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "readers"), AccountDir: func() string {
 		names, _ := e.opts.FS.List(e.dir()) // there may be none
 		return layout.AccountDir(names, account)
 	}}

@@ -219,7 +219,7 @@ func (acc *account) shrinkToOne(rep *replica.Replica, a *meta.Assignment) error 
 	if err := ce.registrar.Assign(acc.name, &entry, a.StreamConfig, false); err != nil {
 		return err
 	}
-	ce.assignments.AwaitAlone(meta.Key{Account: acc.name, Stream: s.Name})
+	ce.assignments.AwaitUnreplicated(meta.Key{Account: acc.name, Stream: s.Name})
 	err := errors.Join(s.SaveGroup(""), acc.closeStream(s))
 	if err == nil { // all of it is on disk
 		_ = rep.Leave(true)
@@ -359,7 +359,7 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	rep.Maintain()
 	ce.avoidFullDisks(rep)
 	k := meta.Key{Account: rep.Stream.Env.Account.Name(), Stream: rep.Stream.Name}
-	if rep.ShouldReportLost() {
+	if rep.ShouldReportLeaderless() {
 		if acc := ce.engine.account(k.Account); acc != nil {
 			acc.publishLost(rep)
 		}

@@ -191,7 +191,7 @@ func (r *request) observe(ce *clusterEngine) requestView {
 			v.migrating = ce.regroup.WaitReason(meta.Key{Account: acc.name, Stream: name})
 		}
 	case rep == nil || !v.replica.Leads && v.replica.Leader == "":
-		v.standsIn, v.metaLeaderLost = st.RespondsFor(v.server, a.Members), ce.lacksMetaLeader()
+		v.standsIn, v.metaLeaderLost = st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
 		v.shrinksToSurvivor = v.standsIn && rep != nil && v.endpoint == "stream_update" && r.shrinksToSurvivor(rep, a)
 	}
 	return v

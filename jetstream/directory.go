@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// Stored lists the accounts that have streams on disk, except those whose names are too long for a directory.
-func (e *Engine) Stored() []string { return layout.Accounts(e.opts.FS, e.dir()) }
+// StoredAccounts lists the accounts that have streams on disk, except those whose names are too long for a directory.
+func (e *Engine) StoredAccounts() []string { return layout.Accounts(e.opts.FS, e.dir()) }
 
 // discardStream removes the files of a deleted or half-created stream, whose store is closed. A
 // crash leaves either the whole stream or remains that the next start removes.
@@ -31,8 +31,8 @@ func (acc *account) clearDir(dir string) error {
 // keepForeign returns the error of clearing a directory, except that files that are not midge's are only
 // reported.
 func (acc *account) keepForeign(dir string, err error) error {
-	if errors.Is(err, layout.ErrForeign) {
-		acc.noteForeign(dir, layout.ErrForeign.Error())
+	if errors.Is(err, layout.ErrOtherFiles) {
+		acc.noteForeign(dir, layout.ErrOtherFiles.Error())
 		return nil
 	}
 	return err

@@ -251,8 +251,8 @@ func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers)
 	return nil
 }
 
-// Enabled returns the accounts that have JetStream, in no order.
-func (e *Engine) Enabled() []string {
+// EnabledAccounts returns the accounts that have JetStream, in no order.
+func (e *Engine) EnabledAccounts() []string {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return slices.Collect(maps.Keys(e.accounts))

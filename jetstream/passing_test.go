@@ -30,7 +30,7 @@ func TestPassingConsumers(t *testing.T) {
 		}
 		return nil
 	})
-	make1("short", layout.PassingThreshold)
+	make1("short", layout.ShortLivedThreshold)
 	killed := disk.Clone()
 	var cut []*vfs.Mem
 	seed := rand.Uint64()

@@ -76,7 +76,7 @@ func (e *Engine) discardStored(account string, s *layout.Stored) (done bool, err
 		return true, nil // the account was in use since s was read
 	}
 	e.forgetGroup(s.Group)
-	if err := layout.Discard(e.opts.FS, s.Dir); errors.Is(err, layout.ErrForeign) {
+	if err := layout.Discard(e.opts.FS, s.Dir); errors.Is(err, layout.ErrOtherFiles) {
 		e.log.Warnf("JetStream account %q: %v and is left alone", account, err)
 	} else if err != nil {
 		return false, err

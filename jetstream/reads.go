@@ -28,7 +28,7 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 					acc.engine.workers.Go("jetstream mirror", func() { acc.core.Unhandle(sub) })
 					return false
 				}
-				if other != nil && (m.NeededPosition() != core.Position{} || !stream.HaveSame(s, other)) {
+				if other != nil && (m.NeededPosition() != core.Position{} || !stream.HaveSameMessages(s, other)) {
 					from = other
 				}
 			}

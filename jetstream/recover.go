@@ -68,7 +68,7 @@ func (acc *account) resumeSources() {
 // recoverDir opens the stream in a directory, and removes what a crash has left of one. Anything else stays as
 // it is.
 func (acc *account) recoverDir(dir string) error {
-	what := layout.Look(acc.engine.opts.FS, dir)
+	what := layout.Inspect(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
 	switch {
 	case what == layout.HoldsNothing:

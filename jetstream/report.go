@@ -50,7 +50,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 			st := s.Messages.State()
 			p.Streams++
 			led += s.NumVisible()
-			p.Consumers += s.NumVisible() + acc.replica(s).NumFollowing()
+			p.Consumers += s.NumVisible() + acc.replica(s).NumFollowerConsumers()
 			p.Messages += st.Messages
 			p.Bytes += st.Bytes
 			if at := st.LastSync.UTC(); s.Dir != "" && (p.LastSync == nil || at.Before(*p.LastSync)) {
@@ -111,7 +111,7 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 		return nil
 	}
 	s.DescribeSources(&info)
-	info.State.Consumers += acc.replica(s).NumFollowing()
+	info.State.Consumers += acc.replica(s).NumFollowerConsumers()
 	d := &api.StreamDetail{
 		Name: s.Name, Created: s.Created, State: info.State, Mirror: info.Mirror, Sources: info.Sources,
 		Cluster: acc.clusterInfo(s), Sync: s.SyncInfo(),
@@ -134,8 +134,8 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 	if err != nil {
 		return nil
 	}
-	if len(consumers) == 0 && acc.replica(s).NumFollowing() > 0 {
-		consumers = s.DescribeFollowing()
+	if len(consumers) == 0 && acc.replica(s).NumFollowerConsumers() > 0 {
+		consumers = s.FollowerConsumers()
 	}
 	for _, i := range consumers {
 		if acc.engine.clustered() {
@@ -193,7 +193,7 @@ func (e *Engine) findProblems(account, stream, consumer string) []api.HealthProb
 	if list := acc.streamProblems(s); len(list) > 0 || consumer == "" {
 		return list
 	}
-	found := slices.Contains(acc.replica(s).ListFollowing(), consumer)
+	found := slices.Contains(acc.replica(s).FollowerConsumers(), consumer)
 	if err := s.Inspect(func() { found = found || s.Consumer(consumer) != nil }); err != nil || !found {
 		return []api.HealthProblem{{
 			Type: "CONSUMER", Account: account, Stream: stream, Consumer: consumer, Missing: true,

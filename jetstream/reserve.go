@@ -87,7 +87,7 @@ func (r *reserve) update() {
 
 func (r *reserve) logRefusals() {
 	cause := r.refused.Swap(nil)
-	full := r.isFull() || cause != nil && vfs.NoRoom(*cause)
+	full := r.isFull() || cause != nil && vfs.IsNoSpace(*cause)
 	switch refuses := full || cause != nil; {
 	case refuses == r.logged:
 		return
@@ -133,8 +133,8 @@ func (r *reserve) fill() {
 	if r.size == 0 {
 		return
 	}
-	if err := r.fillLocked(); vfs.NoRoom(err) || !vfs.Short(err) { // any other shortage leaves the state unchanged
-		r.depleted.Store(vfs.NoRoom(err) && r.left.Load() < r.size)
+	if err := r.fillLocked(); vfs.IsNoSpace(err) || !vfs.IsShortage(err) { // any other shortage leaves the state unchanged
+		r.depleted.Store(vfs.IsNoSpace(err) && r.left.Load() < r.size)
 	}
 }
 

@@ -13,7 +13,7 @@ type reserveFS struct {
 // retry repeats an operation that needs little space, for as long as the reserve has any.
 func (r *reserve) retry(call func() error) error {
 	err := call()
-	for vfs.NoRoom(err) && r.release(0) {
+	for vfs.IsNoSpace(err) && r.release(0) {
 		err = call()
 	}
 	return err
@@ -56,7 +56,7 @@ type reserveFile struct {
 // WriteAt implements vfs.File.
 func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
-	for err != nil && vfs.NoRoom(err) && f.reserve.release(len(p)-n) {
+	for err != nil && vfs.IsNoSpace(err) && f.reserve.release(len(p)-n) {
 		var more int
 		more, err = f.File.WriteAt(p[n:], off+int64(n))
 		n += more
@@ -69,7 +69,7 @@ func (f *reserveFile) WriteAt(p []byte, off int64) (int, error) {
 // the space is for the caller's next attempt.
 func (f *reserveFile) Sync() error {
 	err := f.File.Sync()
-	if err != nil && vfs.NoRoom(err) {
+	if err != nil && vfs.IsNoSpace(err) {
 		f.reserve.release(smallReserveBytes)
 	}
 	return err

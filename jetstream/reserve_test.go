@@ -123,7 +123,7 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 			r.update()
 		}
 		r.update()
-		if got := log.String(); strings.Count(got, want) != 1 || !strings.Contains(got, "stored again") || strings.Contains(got, "disk is full") != vfs.NoRoom(cause) {
+		if got := log.String(); strings.Count(got, want) != 1 || !strings.Contains(got, "stored again") || strings.Contains(got, "disk is full") != vfs.IsNoSpace(cause) {
 			t.Errorf("%v: the log says\n%s", cause, got)
 		}
 	}

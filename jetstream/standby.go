@@ -72,9 +72,9 @@ type Role uint8
 
 // The roles.
 const (
-	RoleOpen    Role = iota // the other servers' claims decide
-	RoleLeader              // it has streams, or is alone
-	RoleStandby             // another server leads
+	RoleUndecided Role = iota // the other servers' claims decide
+	RoleLeader                // it has streams, or is alone
+	RoleStandby               // another server leads
 )
 
 // newSingleStandby returns the Standby of a server that is not clustered. It has not claimed anything yet.
@@ -89,9 +89,9 @@ func newClusteredStandby(opt standbyOptions, hadMeta bool, isMetaUsable func() b
 	return &Standby{st, &clusteredPolicy{standbyState: st, hadMeta: hadMeta, isMetaUsable: isMetaUsable}}
 }
 
-// Recall returns the role that this server starts in, going by its previous run. alone is set if it is
+// InitialRole returns the role that this server starts in, going by its previous run. alone is set if it is
 // configured without links to other servers.
-func (s *Standby) Recall(alone bool) Role { return s.policy.recall(alone) }
+func (s *Standby) InitialRole(alone bool) Role { return s.policy.recall(alone) }
 
 // Claim returns what this server announces to the others about its streams, or nil if it does not serve.
 func (s *Standby) Claim() *api.Claim { return s.policy.ownClaim() }

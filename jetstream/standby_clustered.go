@@ -23,7 +23,7 @@ func (s *clusteredPolicy) recall(alone bool) Role {
 	if alone || s.hadMeta {
 		return RoleLeader
 	}
-	return RoleOpen
+	return RoleUndecided
 }
 
 // ownClaim returns nil until the meta group is usable. Until then a single leader may keep serving.

@@ -49,7 +49,7 @@ func (s *singlePolicy) recall(alone bool) Role {
 	if alone || !s.record.Since.IsZero() {
 		return RoleLeader
 	}
-	return RoleOpen
+	return RoleUndecided
 }
 
 func (s *singlePolicy) ownClaim() *api.Claim {

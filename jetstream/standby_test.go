@@ -31,9 +31,9 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 	}
 	for _, order := range [][]string{{"new", "old", "older", "none"}, {"none", "older", "old", "new"}, {"old", "older", "new", "older", "old"}} {
 		disk := vfs.NewMem()
-		for _, life := range []Role{RoleOpen, RoleStandby} {
+		for _, life := range []Role{RoleUndecided, RoleStandby} {
 			e := newServer(disk)
-			if role := e.Recall(false); role != life {
+			if role := e.InitialRole(false); role != life {
 				t.Fatalf("%v: the role is %d, want %d", order, role, life)
 			}
 			stood := 0
@@ -42,12 +42,12 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 					stood++
 				}
 			}
-			if e.leaderIs() != "older" || e.Claim() != nil || life == RoleOpen && stood != 1 {
+			if e.leaderIs() != "older" || e.Claim() != nil || life == RoleUndecided && stood != 1 {
 				t.Errorf("%v: %q leads, stood by %d times", order, e.leaderIs(), stood)
 			}
 		}
 		alone := newServer(disk)
-		if role := alone.Recall(true); role != RoleLeader || alone.leaderIs() != "" {
+		if role := alone.InitialRole(true); role != RoleLeader || alone.leaderIs() != "" {
 			t.Errorf("a server that is alone stands by for %q", alone.leaderIs())
 		}
 	}
@@ -58,7 +58,7 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 func TestLeaderComplains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newServer(vfs.NewMem())
-		e.Recall(false)
+		e.InitialRole(false)
 		e.policy.noteStreams()
 		early := &api.Claim{Since: time.Now().Add(-time.Hour)}
 		if e.NoteClaim("other", early) || len(e.healthProblems("")) != 0 {

@@ -143,7 +143,7 @@ func TestStrangersAtTheClusterPort(t *testing.T) {
 		`CONNECT {"name":"X","cluster":"C"}|RMSG $G a 99999999999|`: "",
 		"\x16\x03\x01":                                              "-ERR",
 	} {
-		if answer := harness.FirstAnswer(t, a.ClusterAddr(), hello); !strings.HasPrefix(answer, want) || want == "" && answer != "" {
+		if answer := harness.FirstResponse(t, a.ClusterAddr(), hello); !strings.HasPrefix(answer, want) || want == "" && answer != "" {
 			t.Errorf("%q was answered %q, want %q", hello, answer, want)
 		}
 	}

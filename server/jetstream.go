@@ -138,7 +138,7 @@ func (s *Server) enableJetStream(opts *Options) error {
 	for _, a := range opts.Accounts {
 		names = append(names, a.Name)
 	}
-	for _, name := range e.Enabled() {
+	for _, name := range e.EnabledAccounts() {
 		if !slices.Contains(names, name) && s.jetStreamLimits(opts, name) == nil { // a reload has removed it
 			e.Disable(name)
 		}

@@ -38,11 +38,11 @@ func (s *Server) recallStreams(opts *Options) (wait bool, err error) {
 	if err := s.findStoreDir(opts); err != nil {
 		return false, err
 	}
-	switch s.jetstream.Load().Standby().Recall(!linked(opts)) {
+	switch s.jetstream.Load().Standby().InitialRole(!linked(opts)) {
 	case jetstream.RoleStandby:
 		s.broker.SetServer(s.serverBlock(opts))
 		return false, nil
-	case jetstream.RoleOpen:
+	case jetstream.RoleUndecided:
 		if solicits(opts) {
 			return true, nil
 		}

@@ -193,7 +193,7 @@ func (s *Server) useStoredAccounts() {
 	if s.operators == nil || e == nil || s.isStandby() {
 		return
 	}
-	stored := e.Stored()
+	stored := e.StoredAccounts()
 	names := make(chan string, len(stored))
 	for _, name := range stored {
 		names <- name

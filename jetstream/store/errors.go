@@ -17,9 +17,9 @@ var (
 	ErrLost = errors.New("message is damaged on disk")
 	// ErrUnreadable: the message may be there, and a later read may work. See ReadFailure.
 	ErrUnreadable = errors.New("message cannot be read at the moment")
-	// ErrAway is an ErrLost on one replica, while another replica that may have the message does not
+	// ErrReplicasUnavailable is an ErrLost on one replica, while another replica that may have the message does not
 	// respond.
-	ErrAway = fmt.Errorf("%w, and other copies of it do not answer", ErrLost)
+	ErrReplicasUnavailable = fmt.Errorf("%w, and other copies of it do not answer", ErrLost)
 )
 
 // Why a message is refused. The texts are those of the 10077 error. [J-22]

@@ -14,13 +14,13 @@ const (
 	quotaExceeded    syscall.Errno = 1295
 )
 
-// NoRoom reports whether an error is that of a full disk or a quota.
-func NoRoom(err error) bool {
+// IsNoSpace reports whether an error is that of a full disk or a quota.
+func IsNoSpace(err error) bool {
 	return errors.Is(err, ErrNoSpace) || errors.Is(err, diskFull) || errors.Is(err, handleDiskFull) || errors.Is(err, quotaExceeded)
 }
 
-// Short reports whether an error is a shortage of disk space, file descriptors or memory. Such an error is
+// IsShortage reports whether an error is a shortage of disk space, file descriptors or memory. Such an error is
 // temporary and says nothing about the file.
-func Short(err error) bool {
-	return NoRoom(err) || errors.Is(err, tooManyOpenFiles) || errors.Is(err, notEnoughMemory)
+func IsShortage(err error) bool {
+	return IsNoSpace(err) || errors.Is(err, tooManyOpenFiles) || errors.Is(err, notEnoughMemory)
 }

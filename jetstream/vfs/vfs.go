@@ -64,7 +64,7 @@ type File interface {
 
 // Shortage returns err if it is a resource shortage, and nil otherwise.
 func Shortage(err error) error {
-	if Short(err) {
+	if IsShortage(err) {
 		return err
 	}
 	return nil

@@ -21,11 +21,11 @@ const (
 )
 
 // Peer returns the path of a nats-server of a release, such as "2.9". Without one the test ends as [Missing] says.
-// [PeerFolders] says where it looks; the release is taken from --version, not from the file name.
+// [PeerDirs] says where it looks; the release is taken from --version, not from the file name.
 func Peer(t testing.TB, release string) string {
 	t.Helper()
 	needTool(t, "nats-server "+release)
-	peers.once.Do(func() { peers.byRelease = findPeers(PeerFolders()) })
+	peers.once.Do(func() { peers.byRelease = findPeers(PeerDirs()) })
 	path, ok := peers.byRelease[release]
 	if !ok {
 		Missing(t, "nats-server "+release)
@@ -45,9 +45,9 @@ var peers struct {
 	byRelease map[string]string // paths
 }
 
-// PeerFolders returns the directories in which Peer looks for programs called nats-server or nats-server-something:
+// PeerDirs returns the directories in which Peer looks for programs called nats-server or nats-server-something:
 // those in MIDGE_TEST_PEERS, where .ci/peers puts them, and PATH.
-func PeerFolders() []string {
+func PeerDirs() []string {
 	dirs := filepath.SplitList(os.Getenv("MIDGE_TEST_PEERS"))
 	if cache, err := os.UserCacheDir(); err == nil {
 		dirs = append(dirs, filepath.Join(cache, "midge-peers"))

@@ -81,8 +81,8 @@ func openSilent(t testing.TB, addr string) *Wire {
 	return &Wire{Conn: nc, r: bufio.NewReader(nc)}
 }
 
-// FirstAnswer sends hello to a port and returns the first line after the INFO, or "" if the server closes without one.
-func FirstAnswer(t testing.TB, port net.Addr, hello string) string {
+// FirstResponse sends hello to a port and returns the first line after the INFO, or "" if the server closes without one.
+func FirstResponse(t testing.TB, port net.Addr, hello string) string {
 	t.Helper()
 	w := openSilent(t, port.String())
 	w.Send(t, hello)

@@ -51,23 +51,23 @@ var faults = []fault{
 		seed:  4339, draws: `rename east`, says: `not settled`,
 	},
 	{
-		what:  "the usage of a removed server counts for ever",
+		what:  "the usage of a removed server counts forever",
 		edits: []edit{{"jetstream/internal/rpc/usage.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"}},
 		seed:  18901, draws: `is lost, removed(.|\n)*probe the limit`, says: `within the limit is stored`,
 	},
 	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
-		edits: []edit{{"jetstream/cluster_replicas_api.go", "&& r.shrinksToSurvivor(rep, a):", "&& false:"}},
+		edits: []edit{{"jetstream/cluster_responder.go", "&& r.shrinksToSurvivor(rep, a)", "&& false"}},
 		seed:  11645, draws: `R2 file.*upper(.|\n)*east[23] is lost`, says: `STREAM.UPDATE.* fails .*10008`,
 	},
 	{
 		what:  "`/jsz` leaves out the consumers of followers",
-		edits: []edit{{"jetstream/report.go", "info.State.Consumers += acc.replica(s).NumFollowing()", ""}},
+		edits: []edit{{"jetstream/report.go", "info.State.Consumers += acc.replica(s).NumFollowerConsumers()", ""}},
 		seed:  20332, draws: `create stream.*R3`, says: `its replica of .*Consumers:0`,
 	},
 	{
 		what:  "a restore is checked in the tier of one replica",
-		edits: []edit{{"jetstream/api_restore.go", "if r.engine.cluster.Load() == nil {", "if true {"}},
+		edits: []edit{{"jetstream/api_restore.go", "if !r.engine.clustered() {", "if true {"}},
 		seed:  3712, draws: `tiers \[3\](.|\n)*back up`, says: `restore S\d+ is refused.*10120`,
 	},
 }

@@ -70,7 +70,7 @@ func TestTableFitsTheCode(t *testing.T) {
 // Each test passes as the code is, and fails with its defect in the way that the table says.
 func TestDefectsAreFound(t *testing.T) {
 	if os.Getenv("MIDGE_PLANTED") == "" {
-		t.Skip("builds the code anew for each defect: make planted")
+		t.Skip("rebuilds the code for each defect: make planted")
 	}
 	passed := map[string]bool{}
 	for _, d := range defects {

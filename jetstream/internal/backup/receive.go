@@ -116,7 +116,7 @@ func (rc *Receiver) RefuseRest(body []byte) {
 	for rc.unfinished {
 		rc.end = nil
 		rc.Close(true)
-		rc.Answer(core.Position{}, body)
+		rc.Respond(core.Position{}, body)
 		rc.Publisher.EndBatch()
 	}
 }
@@ -135,9 +135,9 @@ func (rc *Receiver) next() (chunk, error) {
 	}
 }
 
-// Answer sends the result to every reply subject that waits for a response. at is the position of the restored
+// Respond sends the result to every reply subject that waits for a response. at is the position of the restored
 // stream, zero for none.
-func (rc *Receiver) Answer(at core.Position, body []byte) {
+func (rc *Receiver) Respond(at core.Position, body []byte) {
 	for reply := rc.end; len(reply) > 0; reply = rc.nextReply() {
 		rc.Publisher.PublishAck(core.IntentOutput, at, rc.account, reply, nil, body)
 	}

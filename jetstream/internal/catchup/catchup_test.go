@@ -145,7 +145,7 @@ func (m *machine) repair(model *storetest.Model) bool {
 	if err == nil { // what was read from memory before may come from the disk now
 		err = m.readAll(model)
 	}
-	if errors.Is(err, store.ErrAway) {
+	if errors.Is(err, store.ErrReplicasUnavailable) {
 		return false
 	}
 	m.problem(err)
@@ -222,7 +222,7 @@ func (m *machine) Committed(index uint64) error {
 	proposal := m.uncommitted[0]
 	m.uncommitted = m.uncommitted[1:]
 	m.commit(index, proposal)
-	if err := m.store.Release(index); err != nil {
+	if err := m.store.WriteCommitted(index); err != nil {
 		return err
 	}
 	m.compare()
@@ -318,7 +318,7 @@ func (s *server) newMachine() (*machine, error) {
 	if d := st.Recovery().Damage; len(d) > 0 && s.world.damaged != s {
 		return nil, fmt.Errorf("damage: %v", d)
 	}
-	st.HealFrom(s.fetcher().Fetch)
+	st.RepairFrom(s.fetcher().Fetch)
 	unsure := uint64(0)
 	if s.machine != nil {
 		unsure = s.machine.unsure
@@ -541,7 +541,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 		}
 	}
 	for _, s := range w.servers {
-		s.machine.store.HealFrom(nil) // what is on its own disk
+		s.machine.store.RepairFrom(nil) // what is on its own disk
 		if err := w.modelAt(w.top()).Check(s.machine.store); err != nil {
 			return w, fmt.Errorf("%s in the end: %w", s.name, err)
 		}

@@ -24,8 +24,8 @@ type Request struct {
 
 	// These are about a change of leader instead (leader.go). Earlier versions ignore them, and answer
 	// that they have no message 0.
-	Relay *Forwarding `json:"relay,omitempty"`
-	Pulls *Pulls      `json:"pulls,omitempty"`
+	Forwarding *Forwarding `json:"relay,omitempty"`
+	Pulls      *Pulls      `json:"pulls,omitempty"`
 }
 
 // Response answers a Request with the message and some that follow it. It is empty if the replica may have the
@@ -54,7 +54,7 @@ const (
 // Serve responds to a request for a message from the local replica.
 func Serve(from *file.Store, q *Request) *Response {
 	var r store.Record
-	switch err := from.LoadAgreed(q.Seq, &r); {
+	switch err := from.LoadCommitted(q.Seq, &r); {
 	case errors.Is(err, store.ErrDeleted):
 		return &Response{Removed: true}
 	case errors.Is(err, store.ErrLost):
@@ -63,7 +63,7 @@ func Serve(from *file.Store, q *Request) *Response {
 		return &Response{}
 	}
 	b := appendMessage(nil, &r)
-	for seq := q.Seq + 1; len(b) < followBytes && from.LoadAgreed(seq, &r) == nil; seq++ {
+	for seq := q.Seq + 1; len(b) < followBytes && from.LoadCommitted(seq, &r) == nil; seq++ {
 		more := appendMessage(b, &r)
 		if len(more) > responseBytes {
 			break
@@ -98,7 +98,7 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	}
 	servers, err := f.Servers()
 	if err != nil {
-		return store.ErrAway
+		return store.ErrReplicasUnavailable
 	}
 	lost := 0
 	for _, server := range servers {
@@ -114,7 +114,7 @@ func (f *Fetcher) Fetch(seq uint64, into *store.Record) error {
 	if lost == len(servers) {
 		return store.ErrLost
 	}
-	return store.ErrAway
+	return store.ErrReplicasUnavailable
 }
 
 // askFor gets the whole response of one server.

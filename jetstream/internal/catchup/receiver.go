@@ -70,7 +70,7 @@ func (t *Receiver) applyResponse(into *file.Store, index, next uint64, data []by
 		t.request = snapshotRequest{phase: gone, from: 1, below: have}
 		return false, nil
 	case gone:
-		if err := into.RemoveGone(data); err != nil {
+		if err := into.ApplyRemoved(data); err != nil {
 			return false, err
 		}
 		if t.request = (snapshotRequest{phase: gone, from: next, below: t.request.below}); next >= t.request.below {

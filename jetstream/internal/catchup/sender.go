@@ -45,7 +45,7 @@ var (
 
 // Sender answers the requests of replicas that catch up. Its zero value is ready. The store's writer uses it.
 type Sender struct {
-	snapshot *file.Image
+	snapshot *file.Snapshot
 	index    uint64          // of the snapshot
 	request  snapshotRequest // the last one, with offset 0
 	response []byte
@@ -56,7 +56,7 @@ type Sender struct {
 func (s *Sender) Snapshot(from *file.Store, index uint64, ask []byte) ([]byte, error) {
 	var q snapshotRequest
 	if ask == nil {
-		snapshot, err := from.Image()
+		snapshot, err := from.Snapshot()
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +95,7 @@ func (s *Sender) prepareResponse(q snapshotRequest) error {
 	next, data, err := s.snapshot.Next(), []byte(nil), error(nil)
 	switch q.phase {
 	case gone:
-		data, next, err = s.snapshot.Gone(q.from, q.below)
+		data, next, err = s.snapshot.Removed(q.from, q.below)
 	case messages:
 		data, next, err = s.snapshot.Messages(q.from, partBytes)
 	case end:

@@ -74,7 +74,7 @@ func TestLeaderServesMessagesWhileUncommitted(t *testing.T) {
 			t.Errorf("beside the removal of message %d: %v, want %v", seq, err, store.ErrUncommitted)
 		}
 	}
-	if err := errors.Join(from.Release(4), askFrom(2)); err != nil {
+	if err := errors.Join(from.WriteCommitted(4), askFrom(2)); err != nil {
 		t.Errorf("when all is committed: %v", err)
 	}
 }

@@ -86,7 +86,7 @@ func newDriver(opt driverOptions) (*driver, error) {
 	}
 	var err error
 	d.host, err = raft.Open(raft.Options{
-		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, AllCurrent: opt.allCurrent,
+		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, PeersUpToDate: opt.allCurrent,
 	})
 	return d, err
 }

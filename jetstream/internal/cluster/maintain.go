@@ -103,7 +103,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 	}
 	for _, o := range others {
 		if o.MetaGroup == node.self.MetaGroup {
-			node.driver.host.Meet(o.Server)
+			node.driver.host.AddPeer(o.Server)
 		}
 	}
 	node.manageMembers()
@@ -144,8 +144,8 @@ func (node *Node) noteEnd(sm *metaMachine, err error) {
 	node.finishChanges(^uint64(0), ErrNoLeader)
 	name := node.self.MetaGroup
 	node.meta, node.group, node.self.MetaGroup, node.self.Usable, node.self.Members = nil, nil, "", false, 0
-	if node.opt.Left != nil {
-		node.opt.Left()
+	if node.opt.LeftMeta != nil {
+		node.opt.LeftMeta()
 	}
 	node.closing = true
 	node.driver.workers.Go("close meta store", func() {

@@ -37,16 +37,16 @@ type Options struct {
 	Place func() Place
 	// Send sends a message to another server's Receive, and Tell to the NotePeer of all others,
 	// without waiting. Send borrows the message for the call.
-	Send func(server string, message []byte)
-	Tell func(message []byte)
+	Send      func(server string, message []byte)
+	Broadcast func(message []byte)
 	// Committed is called for each stream that was added, changed or deleted. It runs on the groups'
 	// goroutine and must not block.
 	Committed func(k meta.Key, rec *meta.Record)
-	// Left is called on the same goroutine when this server leaves its meta group: what Committed has reported
+	// LeftMeta is called on the same goroutine when this server leaves its meta group: what Committed has reported
 	// no longer holds. It may be nil.
-	Left func()
-	// Led is called on the same goroutine when this server becomes the meta leader. It may be nil.
-	Led func(*State)
+	LeftMeta func()
+	// BecameLeader is called on the same goroutine when this server becomes the meta leader. It may be nil.
+	BecameLeader func(*State)
 	// Join returns a new state machine for a stream's group that has added this server, or nil if the group
 	// must not be here. Join may be nil if there are no such groups.
 	Join func(group string) raft.StateMachine
@@ -243,7 +243,7 @@ func (node *Node) openJournal() error {
 		_, err := metafile.Read(o.FS, o.Dir, setBackName)
 		if err == nil {
 			err = raft.ErrSetBack
-		} else if !vfs.Short(err) { // after a resource shortage it is unknown whether the mark exists
+		} else if !vfs.IsShortage(err) { // after a resource shortage it is unknown whether the mark exists
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
 		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrSetBack)) && !quarantined {
@@ -266,7 +266,7 @@ func (node *Node) openJournal() error {
 		if err != nil {
 			return errors.Join(err, j.Close())
 		}
-		if node.driver.host.MayHaveForgotten() {
+		if node.driver.host.MayHaveLostEntries() {
 			node.opt.Log.Warnf("JetStream cluster: this server lost power, and may lack what was acknowledged last, because sync_interval is set: its replicas have no vote until the other servers have brought them up to date")
 		}
 		return nil
@@ -473,7 +473,7 @@ func (node *Node) announceSelf() {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
 		return
 	}
-	node.opt.Tell(text)
+	node.opt.Broadcast(text)
 }
 
 // publishState rebuilds the State that other goroutines read, if something has changed.
@@ -519,7 +519,7 @@ func (node *Node) publishState() {
 		node.driver.events.Push(node.manageMembers)
 	}
 	node.state.Store(next)
-	if next.Leads && !old.Leads && node.opt.Led != nil {
-		node.opt.Led(next)
+	if next.Leads && !old.Leads && node.opt.BecameLeader != nil {
+		node.opt.BecameLeader(next)
 	}
 }

@@ -95,7 +95,7 @@ func (n *network) start(names ...string) {
 					}
 				})
 			},
-			Tell: func(m []byte) {
+			Broadcast: func(m []byte) {
 				n.reach(name, func(_ string, node *Node) {
 					if err := node.NotePeer(m); err != nil {
 						n.t.Error(err)

@@ -107,7 +107,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 	for server, place := range p.known {
 		if !st.IsPresent(server) && slices.Contains(st.Members, server) {
 			s := place.toServer(server)
-			s.Gone = true
+			s.Offline = true
 			list = append(list, s)
 		}
 	}
@@ -116,7 +116,7 @@ func (p *Placer) listAbsentLocked(st *State) (list []meta.Server) {
 
 // toServer returns a server as meta.Place sees it.
 func (p *Place) toServer(server string) meta.Server {
-	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Gone: p.Draining, Full: p.Full, DiskFull: p.DiskFull}
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTag: p.UniqueTag, Memory: p.Memory, File: p.File, Streams: p.Streams, Offline: p.Draining, Full: p.Full, DiskFull: p.DiskFull}
 }
 
 // countLedLocked returns how many replicated streams a server leads, or is about to lead.
@@ -177,9 +177,9 @@ func (s *State) CheckPreferred(own, server string) *api.Error {
 	return nil
 }
 
-// RespondsFor reports whether this server answers for a stream without a leader. The first present server with
+// RespondsForLeaderless reports whether this server answers for a stream without a leader. The first present server with
 // a replica does, or the meta leader if there is none.
-func (s *State) RespondsFor(own string, members []string) bool {
+func (s *State) RespondsForLeaderless(own string, members []string) bool {
 	for _, peer := range s.Present { // sorted, except that this server is last
 		if peer.Server < own && slices.Contains(members, peer.Server) {
 			return false
@@ -198,7 +198,7 @@ func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 		if peer.Server == own || peer.Place.Draining || preferred != "" && peer.Server != preferred {
 			continue
 		}
-		if meta.Suits(peer.Place.Cluster, peer.Place.Tags, &q.Placement.Placement) && node.TransferLeadership(peer.Server) == nil {
+		if meta.MatchesPlacement(peer.Place.Cluster, peer.Place.Tags, &q.Placement.Placement) && node.TransferLeadership(peer.Server) == nil {
 			return nil
 		}
 	}
@@ -211,7 +211,7 @@ func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (bes
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
 		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })
-		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.Learns() || placement.Preferred != "" && placement.Preferred != c.Server || !meta.Suits(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &placement.Placement) {
+		if i < 0 || s.Present[i].Place.Draining || c.Gone || c.IsLearner() || placement.Preferred != "" && placement.Preferred != c.Server || !meta.MatchesPlacement(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &placement.Placement) {
 			continue
 		}
 		if best == "" || c.Lag < lag {
@@ -273,7 +273,7 @@ func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) (
 	}
 	stay := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return server == q.Server })
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
-		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.Suits("", x.Tags, &api.Placement{Tags: q.Tags})
+		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.MatchesPlacement("", x.Tags, &api.Placement{Tags: q.Tags})
 	})
 	return meta.Place(servers, &meta.Request{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay})
 }

@@ -12,9 +12,9 @@ import (
 // restarts while another one is offline could not assign replicas to that one.
 const placesName = "places"
 
-// Recall reads the places that Remember has saved. Call it before any other method. The file is only
+// LoadPlaces reads the places that Remember has saved. Call it before any other method. The file is only
 // a hint, so one that is missing or damaged is ignored.
-func (p *Placer) Recall(node *Node) {
+func (p *Placer) LoadPlaces(node *Node) {
 	m, err := metafile.Read(node.opt.Store.FS, node.opt.Store.Dir, placesName)
 	var known map[string]Place
 	if err != nil || json.Unmarshal(m.Data, &known) != nil {
@@ -25,9 +25,9 @@ func (p *Placer) Recall(node *Node) {
 	p.known, p.saved = known, maps.Clone(known)
 }
 
-// Remember records the places of the servers, so that they are still known when the servers are offline, and
+// SavePlaces records the places of the servers, so that they are still known when the servers are offline, and
 // saves them when they change. One goroutine calls it.
-func (p *Placer) Remember(node *Node) {
+func (p *Placer) SavePlaces(node *Node) {
 	p.mu.Lock()
 	p.rememberLocked(node.State())
 	known := maps.Clone(p.known)

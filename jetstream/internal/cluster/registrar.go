@@ -209,15 +209,15 @@ func (r *Registrar) changeError(err error) *api.Error {
 
 // Serve handles an AssignMethod or UnassignMethod request from another server.
 func (r *Registrar) Serve(c *rpc.Request) *api.Error {
-	if c.What == AssignMethod {
+	if c.Method == AssignMethod {
 		q := new(assignRequest)
-		if err := c.Read(q); err != nil {
+		if err := c.Decode(q); err != nil {
 			return err
 		}
 		return r.assignStream(q)
 	}
 	q := new(unassignRequest)
-	if err := c.Read(q); err != nil {
+	if err := c.Decode(q); err != nil {
 		return err
 	}
 	return r.unassignStream(q)

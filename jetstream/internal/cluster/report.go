@@ -52,8 +52,8 @@ func (s *State) Replicas(own string, others []raft.Progress, leader string, all 
 	for _, x := range others {
 		here := s.isOnline(x.Server)
 		list = append(list, &api.Replica{
-			Name: x.Server, Peer: PeerID(x.Server), Active: x.Silent, Lag: x.Lag, Offline: !here, Pending: x.Learns(),
-			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.Learns() && x.Lag == 0, // only the leader knows the state of the others
+			Name: x.Server, Peer: PeerID(x.Server), Active: x.Silent, Lag: x.Lag, Offline: !here, Pending: x.IsLearner(),
+			Current: (leader == own || leader == x.Server) && here && !x.Gone && !x.IsLearner() && x.Lag == 0, // only the leader knows the state of the others
 		})
 	}
 	return list

@@ -141,7 +141,7 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 		NumAckPending: st.NumPending(), NumRedelivered: st.NumRedelivered(), NumWaiting: c.pulls.len(), NumPending: c.numPending(),
 		PushBound: c.push.bound,
 	}
-	if Copying(c.cfg) {
+	if FeedsStream(c.cfg) {
 		i.Origin = &api.OriginInfo{Created: c.env.Created, LastSeq: c.env.Messages.State().LastSeq}
 	}
 	if c.Paused() {
@@ -162,5 +162,5 @@ func timeOrNil(t time.Time) *time.Time {
 	return &t
 }
 
-// Copying reports whether a consumer feeds a mirror or source.
-func Copying(c *api.ConsumerConfig) bool { return c.Direct || c.Sourcing }
+// FeedsStream reports whether a consumer feeds a mirror or source.
+func FeedsStream(c *api.ConsumerConfig) bool { return c.Direct || c.Sourcing }

@@ -109,7 +109,7 @@ func (c *Consumer) loadNext() (delivery, bool) {
 				return delivery{}, false
 			}
 			return delivery{seq, 1}, true
-		case errors.Is(err, store.ErrLost) && !errors.Is(err, store.ErrAway):
+		case errors.Is(err, store.ErrLost) && !errors.Is(err, store.ErrReplicasUnavailable):
 			c.env.Log.Errorf("JetStream consumer '%s > %s > %s' skips message %d, which is damaged on disk",
 				c.env.Account.Name(), c.env.Stream, c.name, seq)
 			c.skipTo(seq + 1)
@@ -172,7 +172,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	}})
 	c.delivered, c.used = time.Unix(0, c.env.Clock.Now()), c.env.Clock.Now()
 	switch {
-	case Copying(c.cfg): // the mirror or source traces it itself
+	case FeedsStream(c.cfg): // the mirror or source traces it itself
 	case d.count == 1:
 		c.stream.TraceMessage(events.Deliver, &c.record, c.name, 1)
 	default:
@@ -213,8 +213,8 @@ func (c *Consumer) ackSubject(d delivery, consumerSeq, pending uint64) []byte {
 // 7: headers_only]
 func (c *Consumer) body() (header, payload []byte) {
 	h := c.record.Header
-	if !Copying(c.cfg) {
-		h = events.StripHeader(h)
+	if !FeedsStream(c.cfg) {
+		h = events.StripLifecycleHeaders(h)
 	}
 	if !c.cfg.HeadersOnly {
 		return h, c.record.Payload

@@ -113,7 +113,7 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 }
 
 // isPassing reports whether the consumer may be gone after a power cut.
-func (c *Consumer) isPassing() bool { return c.cfg.MemoryStorage || layout.Passing(c.cfg) }
+func (c *Consumer) isPassing() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
 
 // finishMove removes the metadata from the directory that the configuration does not select, if it may
 // be there.

@@ -141,7 +141,7 @@ func (r *redelivery) pick(c *Consumer) (delivery, bool) {
 		switch {
 		case err == nil:
 			return delivery{seq, c.countDeliveries(seq) + 1}, true
-		case errors.Is(err, store.ErrAway), !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
+		case errors.Is(err, store.ErrReplicasUnavailable), !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
 			c.retryRead()
 			return delivery{}, false
 		}

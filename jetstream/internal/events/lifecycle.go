@@ -47,8 +47,8 @@ type lifecycleJSON struct {
 	Deliveries uint64    `json:"deliveries,omitempty"`
 }
 
-// StripHeader returns a header block without the lifecycle headers.
-func StripHeader(hdr []byte) []byte {
+// StripLifecycleHeaders returns a header block without the lifecycle headers.
+func StripLifecycleHeaders(hdr []byte) []byte {
 	if len(hdr) == 0 || !bytes.Contains(hdr, lifecycleHeaderPrefix) {
 		return hdr
 	}

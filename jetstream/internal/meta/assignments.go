@@ -80,8 +80,8 @@ func (as *Assignments) AwaitDeleted(k Key, id string) {
 	})
 }
 
-// AwaitAlone waits until a stream's assignment no longer has a group, for about a second at most.
-func (as *Assignments) AwaitAlone(k Key) {
+// AwaitUnreplicated waits until a stream's assignment no longer has a group, for about a second at most.
+func (as *Assignments) AwaitUnreplicated(k Key) {
 	as.await(func() bool {
 		a := as.Live(k.Account, k.Stream)
 		return a == nil || a.Group == ""

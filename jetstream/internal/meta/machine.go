@@ -48,7 +48,7 @@ func (sm *StateMachine) Committed(index uint64) error {
 	if sm.failed != nil {
 		return sm.failed
 	}
-	if err := sm.store.Release(index); err != nil {
+	if err := sm.store.WriteCommitted(index); err != nil {
 		return err
 	}
 	for len(sm.uncommitted) > 0 && sm.uncommitted[0].index <= index {

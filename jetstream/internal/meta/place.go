@@ -19,8 +19,8 @@ type Server struct {
 	Memory, File int64
 	// Streams is how many replicas it has.
 	Streams int
-	// Gone is set while it cannot be reached. It gets a replica only if there are too few others.
-	Gone bool
+	// Offline is set while it cannot be reached. It gets a replica only if there are too few others.
+	Offline bool
 	// Full is set if it has more replicated streams than max_ha_assets allows.
 	Full bool
 	// DiskFull is set while it refuses messages. It gets a replica only if there are too few others.
@@ -108,13 +108,13 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Request, 
 	}
 	slices.SortFunc(fit, func(a, b *Server) int {
 		return cmp.Or(compareBool(b.Name == r.Keeps, a.Name == r.Keeps),
-			compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Gone, b.Gone),
+			compareBool(slices.Contains(r.Has, b.Name), slices.Contains(r.Has, a.Name)), compareBool(a.Offline, b.Offline),
 			compareBool(a.DiskFull, b.DiskFull), cmp.Compare(a.Streams, b.Streams), cmp.Compare(a.Name, b.Name))
 	})
 	taken := make(map[string]bool) // unique tags
 	absent := 0
 	for _, s := range fit {
-		if s.Gone && !slices.Contains(r.Has, s.Name) {
+		if s.Offline && !slices.Contains(r.Has, s.Name) {
 			if absent++; 2*absent >= r.Config.Replicas { // a majority must be online
 				why.add(offline, "")
 				break
@@ -172,9 +172,9 @@ func (s *Server) matchTags(tags []string) (o obstacle, tag string) {
 	return none, ""
 }
 
-// Suits reports whether a server with the given cluster and tags matches a placement. Letter case matters in
+// MatchesPlacement reports whether a server with the given cluster and tags matches a placement. Letter case matters in
 // the name of the cluster only. [JC-30]
-func Suits(cluster string, tags []string, p *api.Placement) bool {
+func MatchesPlacement(cluster string, tags []string, p *api.Placement) bool {
 	s := Server{Tags: tags}
 	o, _ := s.matchTags(p.Tags)
 	return (p.Cluster == "" || p.Cluster == cluster) && o == none

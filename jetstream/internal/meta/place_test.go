@@ -58,12 +58,12 @@ func TestPlace(t *testing.T) {
 		{name: "they keep what they have", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a", "EAST-b"},
 			change: func(s *Server) { s.Tags = append(s.Tags, "!jetstream") }, want: []string{"EAST-a", "EAST-b"}},
 		{name: "one more replica", config: api.StreamConfig{Replicas: 2}, has: []string{"EAST-a"}, want: []string{"EAST-a", "EAST-c"}},
-		{name: "while one of three is offline", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
-		{name: "online servers first", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.Gone = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b"}},
-		{name: "not without a majority", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Gone = s.Streams < 3 }, err: ", peer offline"},
+		{name: "while one of three is offline", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Offline = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b", "WEST-c"}},
+		{name: "online servers first", config: api.StreamConfig{Replicas: 2}, change: func(s *Server) { s.Offline = s.Name == "WEST-c" }, want: []string{"WEST-a", "WEST-b"}},
+		{name: "not without a majority", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Offline = s.Streams < 3 }, err: ", peer offline"},
 		{name: "max_ha_assets", config: api.StreamConfig{Replicas: 3}, change: func(s *Server) { s.Full = true }, err: ", miscellaneous issue"},
 		{name: "one replica in spite of it", change: func(s *Server) { s.Full = true }, want: []string{"WEST-c"}},
-		{name: "the client's cluster is offline", change: func(s *Server) { s.Gone = s.Cluster == "WEST" }, want: []string{"EAST-c"}},
+		{name: "the client's cluster is offline", change: func(s *Server) { s.Offline = s.Cluster == "WEST" }, want: []string{"EAST-c"}},
 	} {
 		servers := twoClusters()
 		for i := range servers {
@@ -97,10 +97,10 @@ func TestGrowingOntoFullServers(t *testing.T) {
 // [JC-41]
 func TestSuits(t *testing.T) {
 	tags := []string{"disk:ssd"}
-	if !Suits("EAST", tags, &api.Placement{Cluster: "EAST", Tags: []string{"DISK:ssd"}}) {
+	if !MatchesPlacement("EAST", tags, &api.Placement{Cluster: "EAST", Tags: []string{"DISK:ssd"}}) {
 		t.Error("a tag in another case does not suit")
 	}
-	if Suits("EAST", tags, &api.Placement{Cluster: "east"}) {
+	if MatchesPlacement("EAST", tags, &api.Placement{Cluster: "east"}) {
 		t.Error("a cluster in another case suits")
 	}
 }

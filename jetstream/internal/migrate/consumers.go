@@ -65,8 +65,8 @@ func (si *streamImport) copyConsumer(from *natsstore.Consumer) error {
 		return err
 	}
 	subdir := path.Join(si.dir, layout.ConsumersDir)
-	if layout.Passing(cfg) {
-		subdir = path.Join(si.dir, layout.PassingDir)
+	if layout.IsShortLived(cfg) {
+		subdir = path.Join(si.dir, layout.ShortLivedDir)
 	}
 	name, err := layout.ConsumerFile(si.imp.FS, subdir, from.Name)
 	if err != nil {

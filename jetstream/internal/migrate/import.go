@@ -341,7 +341,7 @@ func (si *streamImport) prepareDir(original string) error {
 		}
 	}
 	names, listErr := si.imp.FS.List(si.dir)
-	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.Hollow(si.imp.FS, si.dir, names)) {
+	if err != nil && !errors.Is(listErr, vfs.ErrNotExist) && (listErr != nil || !layout.IsHollow(si.imp.FS, si.dir, names)) {
 		return fmt.Errorf("there is something else in %s", si.dir)
 	}
 	if err := layout.Clear(si.imp.FS, si.dir, importingName); err != nil {
@@ -361,7 +361,7 @@ func (si *streamImport) giveUp(err error) error {
 	if errors.Is(err, errStopped) || si.imp.DryRun {
 		return err
 	}
-	if vfs.NoRoom(err) {
+	if vfs.IsNoSpace(err) {
 		err = fmt.Errorf("the disk has no room for a copy: %w", err)
 	}
 	return errors.Join(withAdvice(err), layout.Clear(si.imp.FS, si.dir, importingName))
@@ -383,7 +383,7 @@ func (si *streamImport) installCopy(original string) error {
 	}
 	meta := layout.PlacedMeta{StreamMeta: layout.StreamMeta{Name: ref.Name, Created: created, Config: si.config}, Migrated: si.migrated}
 	if subdir := path.Base(target); subdir != ref.Name {
-		meta.Folder = subdir
+		meta.DirName = subdir
 	}
 	var text []byte
 	if err == nil {

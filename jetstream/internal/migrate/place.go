@@ -103,7 +103,7 @@ func (imp *importer) findPlace(ref natsstore.Ref) (dir string, taken bool, err e
 			continue
 		}
 		dir := path.Join(parent, name)
-		if names, err := imp.FS.List(dir); errors.Is(err, vfs.ErrNotExist) || err == nil && layout.Hollow(imp.FS, dir, names) {
+		if names, err := imp.FS.List(dir); errors.Is(err, vfs.ErrNotExist) || err == nil && layout.IsHollow(imp.FS, dir, names) {
 			return dir, false, nil
 		}
 		var meta layout.StreamMeta

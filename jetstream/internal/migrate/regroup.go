@@ -29,12 +29,12 @@ type RegroupOptions struct {
 	State   func() *cluster.State
 	Streams *meta.Assignments
 	RPC     *rpc.Endpoint
-	// Begin bootstraps a stream from a migrated replica on this server.
-	Begin func(b *Beginning) error
+	// Bootstrap bootstraps a stream from a migrated replica on this server.
+	Bootstrap func(b *BootstrapOrder) error
 	// Consumers returns the consumers of a stream as this server had them in its nats-server cluster.
 	Consumers func(account, stream string) ([]NATSConsumer, error)
-	// Attend reconciles this server's replica of a stream with its assignment.
-	Attend func(k meta.Key)
+	// Reconcile reconciles this server's replica of a stream with its assignment.
+	Reconcile func(k meta.Key)
 	// Ready reports whether HoldBack has been called for all streams on the disk.
 	Ready func() bool
 	// Has reports whether this server's replica of a stream is complete, at least up to a sequence.
@@ -212,9 +212,9 @@ func (p *Regrouper) reconcile(c *MigratedReplica) {
 	case a.ID != c.ID || a.Group == "":
 		p.logKept(c, "another server has a stream of its name")
 	case a.BootstrapServer == p.opt.Server && a.Migrated != nil && c.Compare(a.Migrated) == 0:
-		err = p.opt.Begin(&Beginning{Copy: c, Servers: a.Members}) // a crash interrupted the first attempt
+		err = p.opt.Bootstrap(&BootstrapOrder{Replica: c, Servers: a.Members}) // a crash interrupted the first attempt
 	case slices.Contains(a.Members, p.opt.Server):
-		p.opt.Attend(c.key())
+		p.opt.Reconcile(c.key())
 		p.mu.Lock()
 		if p.waiting[c.key()] == c { // this server has created its new replica beside it
 			delete(p.waiting, c.key())
@@ -284,7 +284,7 @@ type regroupRequest struct {
 	// Consumers requests the consumers that the replica of a stream had.
 	Consumers *MigratedReplica `json:"consumers,omitempty"`
 	// Begin orders the server to bootstrap a stream from its replica.
-	Begin *Beginning `json:"begin,omitempty"`
+	Begin *BootstrapOrder `json:"begin,omitempty"`
 	// Gone orders the server to quarantine a replica: the nats-server cluster had deleted its stream.
 	Gone *MigratedReplica `json:"gone,omitempty"`
 }
@@ -295,7 +295,7 @@ const RegroupMethod = "regroup"
 // Serve handles another server's request.
 func (p *Regrouper) Serve(c *rpc.Request) (any, *api.Error) {
 	var q regroupRequest
-	if err := c.Read(&q); err != nil {
+	if err := c.Decode(&q); err != nil {
 		return nil, err
 	}
 	return p.serveRequest(&q), nil
@@ -318,9 +318,9 @@ func (p *Regrouper) serveRequest(q *regroupRequest) any {
 		}
 		return replicaConsumers{Known: err == nil, List: list}
 	case q.Begin != nil:
-		if q.Begin.Copy = p.findReplica(q.Begin.Copy); q.Begin.Copy != nil {
-			if err := p.opt.Begin(q.Begin); err != nil {
-				p.opt.Log.Warnf("JetStream stream '%s > %s' cannot start yet: %v", q.Begin.Copy.Account, q.Begin.Copy.Stream, err)
+		if q.Begin.Replica = p.findReplica(q.Begin.Replica); q.Begin.Replica != nil {
+			if err := p.opt.Bootstrap(q.Begin); err != nil {
+				p.opt.Log.Warnf("JetStream stream '%s > %s' cannot start yet: %v", q.Begin.Replica.Account, q.Begin.Replica.Stream, err)
 			}
 		}
 		return nil

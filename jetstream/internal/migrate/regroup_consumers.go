@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Beginning instructs the server with the chosen replica of a stream to bootstrap it.
-type Beginning struct {
-	Copy *MigratedReplica `json:"copy"`
+// BootstrapOrder instructs the server with the chosen replica of a stream to bootstrap it.
+type BootstrapOrder struct {
+	Replica *MigratedReplica `json:"copy"`
 	// Servers are the servers to assign the stream to, this one first.
 	Servers []string `json:"servers"`
 	// Consumers are all consumers of the stream, and Deleted the names of those that the nats-server cluster
@@ -23,8 +23,8 @@ type replicaConsumers struct {
 }
 
 // planBootstrap returns the instruction to bootstrap a stream. newest is the server with the newest natsMeta.
-func (p *Regrouper) planBootstrap(c *choice, newest string) (*Beginning, error) {
-	b := &Beginning{Copy: &c.MigratedReplica, Servers: c.servers}
+func (p *Regrouper) planBootstrap(c *choice, newest string) (*BootstrapOrder, error) {
+	b := &BootstrapOrder{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
 		return b, nil
 	}

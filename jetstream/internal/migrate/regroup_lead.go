@@ -163,7 +163,7 @@ func (p *Regrouper) sendOrder(server string, q *regroupRequest) {
 		p.serveRequest(q)
 		return
 	}
-	if err := p.opt.RPC.Request(server, RegroupMethod, q); err != nil {
+	if err := p.opt.RPC.Notify(server, RegroupMethod, q); err != nil {
 		p.opt.Log.Debugf("JetStream: ask %q about nats-server's replicas: %v", server, err)
 	}
 }

@@ -84,7 +84,7 @@ func (r *restore) noteConsumer(c *backup.Consumer) error {
 	if err := r.limits.PrepareConsumer(c.Config, r.visible); err != nil {
 		return fmt.Errorf("consumer %.255q: %w", c.Name, err)
 	}
-	if !consumer.Copying(c.Config) {
+	if !consumer.FeedsStream(c.Config) {
 		r.visible++
 	}
 	meta := &layout.ConsumerMeta{Name: c.Name, Created: c.Created, Start: c.Start, Resume: c.Resume, Config: c.Config}

@@ -166,7 +166,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, asked uint64) {
 		return // the log was compacted meanwhile, and the replica starts over
 	}
 	data, err := g.machine.Snapshot(index, ask)
-	if errors.Is(err, ErrLater) {
+	if errors.Is(err, ErrPending) {
 		if x.at.Index, x.data = index, ask; ask == nil {
 			x.data = []byte{} // not nil: the first part of the snapshot at this index
 		}
@@ -249,7 +249,7 @@ func (g *Group) installPart(x *part, first bool) {
 		return
 	}
 	ask, err := g.machine.InstallSnapshot(x.at.Index, x.data, first)
-	if errors.Is(err, ErrLater) {
+	if errors.Is(err, ErrPending) {
 		g.retries = append(g.retries, func() { g.installPart(x, first) })
 		return
 	}
@@ -277,7 +277,7 @@ func (g *Group) installPart(x *part, first bool) {
 	g.reportInstalled()
 }
 
-// Retry repeats the calls to the state machine that returned ErrLater.
+// Retry repeats the calls to the state machine that returned ErrPending.
 func (g *Group) Retry() {
 	list := g.retries
 	g.retries = nil

@@ -68,7 +68,7 @@ type Group struct {
 
 	recovery         *recovery // nil unless this member is recovering
 	catchUp          catchUp
-	retries          []func()          // calls to the state machine that returned ErrLater
+	retries          []func()          // calls to the state machine that returned ErrPending
 	snapshotRequests []snapshotRequest // deferred while the leader has uncommitted entries
 }
 
@@ -114,8 +114,8 @@ type Progress struct {
 	Gone bool
 }
 
-// Learns reports whether the member is a learner, and so may be incomplete.
-func (c *Progress) Learns() bool { return c.Role&Learner != 0 }
+// IsLearner reports whether the member is a learner, and so may be incomplete.
+func (c *Progress) IsLearner() bool { return c.Role&Learner != 0 }
 
 // Progress returns the other members, sorted by their IDs.
 func (g *Group) Progress() (list []Progress) {

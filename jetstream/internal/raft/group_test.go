@@ -217,7 +217,7 @@ func TestLeaderIsLostAfterChange(t *testing.T) {
 		}
 		w.tickUntil(t, "complete again", func() bool {
 			replicas := leader.host.Group(groupName(i)).Progress()
-			return len(replicas) == 2 && !slices.ContainsFunc(replicas, func(c Progress) bool { return c.Learns() || c.Gone || c.Lag > 0 })
+			return len(replicas) == 2 && !slices.ContainsFunc(replicas, func(c Progress) bool { return c.IsLearner() || c.Gone || c.Lag > 0 })
 		})
 		w.stop(leader, false)
 		w.tickUntil(t, "led by another server", func() bool { return w.leader(i) != nil })

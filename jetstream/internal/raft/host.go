@@ -42,9 +42,9 @@ type Options struct {
 	Boot uint64
 	// Unsynced is set if entries may be confirmed before they are synced, in a journal that allows it.
 	Unsynced bool
-	// AllCurrent reports whether the other servers support recovery (recovery.go) and read index requests
+	// PeersUpToDate reports whether the other servers support recovery (recovery.go) and read index requests
 	// (readindex.go). Earlier versions do not.
-	AllCurrent func() bool
+	PeersUpToDate func() bool
 }
 
 // Host runs all groups of a server. See the package comment for how it is driven.

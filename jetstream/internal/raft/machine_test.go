@@ -178,7 +178,7 @@ func (m *machine) Follow(string) {
 	m.uncommitted = nil
 }
 
-// later reports whether to return ErrLater, as if the work ran on another goroutine. The retry succeeds.
+// later reports whether to return ErrPending, as if the work ran on another goroutine. The retry succeeds.
 func (m *machine) later() bool {
 	m.asked = m.world.slow && !m.asked && m.world.rng.IntN(3) == 0
 	return m.asked
@@ -189,7 +189,7 @@ func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 		m.serving = machineState{index, m.now.sum}
 	}
 	if m.later() {
-		return nil, ErrLater
+		return nil, ErrPending
 	}
 	if len(ask) == 0 {
 		ask = []byte{0}
@@ -203,7 +203,7 @@ func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 
 func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	if m.later() {
-		return nil, ErrLater
+		return nil, ErrPending
 	}
 	taking := machineState{index, sum{binary.LittleEndian.Uint64(part[1:]), binary.LittleEndian.Uint64(part[9:])}}
 	if first {

@@ -17,7 +17,7 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 	if g.processReady(); !g.leads {
 		return 0, ErrNotLeader
 	}
-	if !g.host.opt.AllCurrent() {
+	if !g.host.opt.PeersUpToDate() {
 		return 0, nil
 	}
 	g.wake()

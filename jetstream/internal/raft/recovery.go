@@ -87,8 +87,8 @@ func (h *Host) beginRecovery() (err error) {
 	return h.bootLog.Compact(0, now)
 }
 
-// MayHaveForgotten reports whether the groups were recovering when the host was opened.
-func (h *Host) MayHaveForgotten() bool { return h.lostPower }
+// MayHaveLostEntries reports whether the groups were recovering when the host was opened.
+func (h *Host) MayHaveLostEntries() bool { return h.lostPower }
 
 // End records that this run of the server has ended cleanly, with everything on disk. No method may
 // be called afterwards.
@@ -109,7 +109,7 @@ func (h *Host) End() error {
 
 // isUnsynced reports whether entries of the group can be confirmed before they are synced.
 func (g *Group) isUnsynced(entries []*pb.Entry) bool {
-	if f, ok := g.machine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.AllCurrent() {
+	if f, ok := g.machine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersUpToDate() {
 		return false
 	}
 	for _, e := range entries {

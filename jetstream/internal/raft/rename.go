@@ -7,8 +7,8 @@ package raft
 // DiskOf returns the identity of the disk that a server has now, and whether it can be reached.
 func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(server) }
 
-// Meet starts exchanging heartbeats with another server, which may be a member under a former name.
-func (h *Host) Meet(server string) { h.peer(server) }
+// AddPeer starts exchanging heartbeats with another server, which may be a member under a former name.
+func (h *Host) AddPeer(server string) { h.peer(server) }
 
 // noteRename is called when a peer is first heard with its disk, which may have had another name.
 func (h *Host) noteRename(p *peer) {

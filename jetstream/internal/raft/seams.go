@@ -28,7 +28,7 @@ type StateMachine interface {
 	// what to ask for next, or nil once the whole snapshot is on disk: the log then begins after index, and
 	// Applied returns index. first is true for the first part of a transfer, also after an abandoned one.
 	InstallSnapshot(index uint64, part []byte, first bool) (ask []byte, err error)
-	// Snapshot and InstallSnapshot return ErrLater while the work is done on another goroutine. After Retry they
+	// Snapshot and InstallSnapshot return ErrPending while the work is done on another goroutine. After Retry they
 	// are called again with the same arguments, except that a nil ask becomes empty: the snapshot must be
 	// as of the first call.
 
@@ -83,8 +83,8 @@ type UnsyncedAcker interface {
 	AcksBeforeSync() bool
 }
 
-// ErrLater is returned by a state machine whose result is not ready yet.
-var ErrLater = errors.New("the state machine returns the result later")
+// ErrPending is returned by a state machine whose result is not ready yet.
+var ErrPending = errors.New("the state machine returns the result later")
 
 // Transport carries frames to other servers. It may lose them, but keeps their order.
 type Transport interface {

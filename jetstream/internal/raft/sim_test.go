@@ -68,7 +68,7 @@ type world struct {
 	plant   defect
 	forgets bool // entries are confirmed before they are synced
 	calm    bool // nothing goes wrong any more
-	slow    bool // state machines sometimes return ErrLater
+	slow    bool // state machines sometimes return ErrPending
 	errs    []error
 	steps   int
 	log     []string
@@ -163,7 +163,7 @@ func (w *world) start(n int) error {
 		return nil
 	}
 	s.host, err = Open(Options{
-		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, AllCurrent: func() bool { return true },
+		Server: s.name, Journal: j, Transport: wire{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.forgets, PeersUpToDate: func() bool { return true },
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)

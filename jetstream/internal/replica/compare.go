@@ -50,9 +50,9 @@ func (rep *Replica) serveComparison(q *catchup.Request) *catchup.Response {
 	return &catchup.Response{Compared: rep.Stream.Messages.State().Applied >= q.Compared}
 }
 
-// IsWrong reports whether this replica differs from the majority. The server stays a member of the group,
+// HasDiverged reports whether this replica differs from the majority. The server stays a member of the group,
 // whose log is not at fault.
-func (rep *Replica) IsWrong() bool { return rep.wrong.Load() }
+func (rep *Replica) HasDiverged() bool { return rep.wrong.Load() }
 
 // settleDifference arranges for a replica that differs from the majority to be replaced. One goroutine calls
 // it periodically.

@@ -64,7 +64,7 @@ func (rep *Replica) unsubscribe(r *forwarding) {
 // sendStep sends a step to the other server, and reports whether that takes part in the forwarding.
 func (rep *Replica) sendStep(server string, step *catchup.Forwarding) bool {
 	var a catchup.Response
-	return rep.opt.Ask(server, &catchup.Request{Group: rep.opt.Group, Relay: step}, &a) == nil && a.Accepted
+	return rep.opt.Ask(server, &catchup.Request{Group: rep.opt.Group, Forwarding: step}, &a) == nil && a.Accepted
 }
 
 // serveForwarding handles a step from the other server, and reports whether this one takes part in the

@@ -9,9 +9,9 @@ const (
 	lostInterval = 15 * time.Second
 )
 
-// ShouldReportLost reports whether to publish that the stream has had no leader for long. One goroutine
+// ShouldReportLeaderless reports whether to publish that the stream has had no leader for long. One goroutine
 // calls it.
-func (rep *Replica) ShouldReportLost() bool {
+func (rep *Replica) ShouldReportLeaderless() bool {
 	who := rep.Leadership()
 	if who.Leader != "" || time.Since(who.Since) < lostTimeout || time.Since(rep.lost) < lostInterval {
 		return false
@@ -32,8 +32,8 @@ func (rep *Replica) IsBehind(d time.Duration) bool {
 	return rep != nil && (rep.Leadership().Leader == "" || !rep.servesDirect.Load()) && time.Since(rep.Leadership().Since) >= d
 }
 
-// IsNewlyLost reports whether ShouldReportLost has returned true for the first time since the last leader.
+// IsNewlyLeaderless reports whether ShouldReportLeaderless has returned true for the first time since the last leader.
 // The same goroutine calls it.
-func (rep *Replica) IsNewlyLost() bool {
+func (rep *Replica) IsNewlyLeaderless() bool {
 	return rep.lost.Sub(rep.Leadership().Since) < lostTimeout+lostInterval
 }

@@ -10,7 +10,7 @@ import (
 // repairFromPeers sets the store up to fetch messages that are damaged on disk from other replicas.
 func (rep *Replica) repairFromPeers() {
 	fetcher := &catchup.Fetcher{Group: rep.opt.Group, Servers: rep.otherServers, Ask: rep.opt.Ask}
-	rep.Stream.FileStore().HealFrom(func(seq uint64, into *store.Record) error {
+	rep.Stream.FileStore().RepairFrom(func(seq uint64, into *store.Record) error {
 		err := fetcher.Fetch(seq, into)
 		if err == nil {
 			rep.fetched.Add(1)
@@ -23,10 +23,10 @@ func (rep *Replica) repairFromPeers() {
 func (rep *Replica) otherServers() (list []string, err error) {
 	err = rep.runOnGroups(func() error {
 		if rep.group == nil {
-			return store.ErrAway
+			return store.ErrReplicasUnavailable
 		}
 		for _, c := range rep.group.Progress() {
-			if !c.Learns() {
+			if !c.IsLearner() {
 				list = append(list, c.Server)
 			}
 		}
@@ -57,7 +57,7 @@ func AskPeers(ep *rpc.Endpoint, isPresent func(server string) bool) func(string,
 // ServePeer handles a PeerMethod request.
 func (r *Registry) ServePeer(c *rpc.Request) (any, *api.Error) {
 	var q catchup.Request
-	if err := c.Read(&q); err != nil {
+	if err := c.Decode(&q); err != nil {
 		return nil, err
 	}
 	return r.serveRequest(&q), nil
@@ -70,8 +70,8 @@ func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 	if rep != nil && (q.Compared > 0 || q.Wrong) {
 		return rep.serveComparison(q)
 	}
-	if rep != nil && q.Relay != nil {
-		return &catchup.Response{Accepted: rep.serveForwarding(q.Relay)}
+	if rep != nil && q.Forwarding != nil {
+		return &catchup.Response{Accepted: rep.serveForwarding(q.Forwarding)}
 	}
 	if rep != nil && q.Pulls != nil {
 		return &catchup.Response{Replies: rep.pulls.serve(q.Pulls)}

@@ -105,7 +105,7 @@ type Replica struct {
 	givers       atomic.Int32 // calls of giveLead that have not ended
 	transferring atomic.Bool  // one of them is for PrepareTransferTo
 
-	lost time.Time // when ShouldReportLost last returned true; owned by its caller
+	lost time.Time // when ShouldReportLeaderless last returned true; owned by its caller
 }
 
 // The group finds the optional interfaces by type assertion, so a renamed method would go unnoticed without
@@ -290,11 +290,11 @@ func (rep *Replica) Leave(forget bool) error {
 // HasLeft reports whether Leave has run. It must be called on the groups' goroutine.
 func (rep *Replica) HasLeft() bool { return rep.left }
 
-// NumFollowing returns how many consumers the replica has while another server leads, 0 for a nil Replica.
-func (rep *Replica) NumFollowing() int { return len(rep.ListFollowing()) }
+// NumFollowerConsumers returns how many consumers the replica has while another server leads, 0 for a nil Replica.
+func (rep *Replica) NumFollowerConsumers() int { return len(rep.FollowerConsumers()) }
 
-// ListFollowing returns the names of those consumers.
-func (rep *Replica) ListFollowing() []string {
+// FollowerConsumers returns the names of those consumers.
+func (rep *Replica) FollowerConsumers() []string {
 	if rep == nil || rep.Leadership().Leads {
 		return nil
 	}
@@ -304,7 +304,7 @@ func (rep *Replica) ListFollowing() []string {
 // Compare asks the other replicas to compare themselves with this one, if it leads.
 func (rep *Replica) Compare() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
-		rep.Stream.RunBetweenTurns(false, rep.machine.Compare)
+		rep.Stream.RunBetweenTurns(false, rep.machine.CompareTotals)
 	}
 }
 
@@ -454,7 +454,7 @@ func (rep *Replica) serveHeld() {
 			return err
 		}
 		if rep.opt.CanCompare() {
-			rep.machine.Compare()
+			rep.machine.CompareTotals()
 		}
 		rep.endFormerPulls(term)
 		rep.opt.Led()
@@ -548,7 +548,7 @@ func (rep *Replica) askStream(what string, index uint64, about []byte, find func
 	key := requestKey(what, index, about)
 	if a := rep.results[key]; a != nil {
 		if !a.done {
-			return nil, raft.ErrLater
+			return nil, raft.ErrPending
 		}
 		delete(rep.results, key)
 		return a.data, a.err
@@ -565,5 +565,5 @@ func (rep *Replica) askStream(what string, index uint64, about []byte, find func
 		})
 		return nil
 	})
-	return nil, raft.ErrLater
+	return nil, raft.ErrPending
 }

@@ -139,7 +139,7 @@ func (x *trio) start(i int) {
 				_ = o.Receive(slices.Clone(m), false) // the groups survive what is lost
 			}
 		},
-		Tell: func(m []byte) {
+		Broadcast: func(m []byte) {
 			for k := range x.nodes {
 				if o := x.node(k); o != nil && k != i {
 					_ = o.NotePeer(m)

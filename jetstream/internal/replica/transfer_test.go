@@ -15,7 +15,7 @@ import (
 // step. The step is lost if that returns false.
 func (x *trio) transferWith(step func(s catchup.Step) bool) {
 	x.t.Helper()
-	x.watchRequests(func(_ string, q *catchup.Request) bool { return q.Relay == nil || step(q.Relay.Step) })
+	x.watchRequests(func(_ string, q *catchup.Request) bool { return q.Forwarding == nil || step(q.Forwarding.Step) })
 	if err := x.replicas[0].TransferLeadership("N1"); err != nil {
 		x.t.Fatal(err)
 	}

@@ -18,10 +18,10 @@ import (
 
 const (
 	prefix = core.ReplicationPrefix
-	// All is the subject for each server's announcement.
-	All = prefix + "ALL"
-	// Use is the subject for what accounts have stored on a server.
-	Use = prefix + "USE"
+	// AnnounceSubject is the subject for each server's announcement.
+	AnnounceSubject = prefix + "ALL"
+	// UsageSubject is the subject for what accounts have stored on a server.
+	UsageSubject = prefix + "USE"
 
 	groups    = ".GROUPS"
 	requests  = ".CALL"
@@ -72,14 +72,14 @@ type outgoing struct {
 
 // Request is a request from one server to another.
 type Request struct {
-	From string          `json:"from"`
-	ID   uint64          `json:"id,omitempty"` // 0 if nobody waits for a response
-	What string          `json:"what"`
-	Body json.RawMessage `json:"body"`
+	From   string          `json:"from"`
+	ID     uint64          `json:"id,omitempty"` // 0 if nobody waits for a response
+	Method string          `json:"what"`
+	Body   json.RawMessage `json:"body"`
 }
 
-// Read decodes the body of the request.
-func (c *Request) Read(into any) *api.Error {
+// Decode decodes the body of the request.
+func (c *Request) Decode(into any) *api.Error {
 	if err := json.Unmarshal(c.Body, into); err != nil {
 		return api.ErrBadRequest
 	}
@@ -118,8 +118,8 @@ func (ep *Endpoint) Open(all, use func(message []byte) error, g Groups) error {
 		subject string
 		handle  func(*core.Publisher, []byte) error
 	}{
-		{All, alone(all)},
-		{Use, alone(use)},
+		{AnnounceSubject, alone(all)},
+		{UsageSubject, alone(use)},
 		{subjectOf(ep.opt.Server, groups), func(from *core.Publisher, b []byte) error { return g.Receive(b, from.DeferWork(g)) }},
 		{subjectOf(ep.opt.Server, requests), alone(ep.receiveRequest)},
 		{subjectOf(ep.opt.Server, responses), alone(ep.receiveResponse)},
@@ -216,7 +216,7 @@ func (ep *Endpoint) Call(server, method string, q, a any, canceled func() bool) 
 		delete(ep.waiting, id)
 		ep.mu.Unlock()
 	}()
-	ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, ID: id, What: method, Body: body})
+	ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, ID: id, Method: method, Body: body})
 	tick := time.NewTicker(cancelInterval)
 	defer tick.Stop()
 	for deadline := time.Now().Add(Timeout); ; {
@@ -250,11 +250,11 @@ func (ep *Endpoint) CallAll(servers []string, call func(server string) error) {
 	wg.Wait()
 }
 
-// Request sends a request to another server without waiting for a response.
-func (ep *Endpoint) Request(server, method string, q any) error {
+// Notify sends a request to another server without waiting for a response.
+func (ep *Endpoint) Notify(server, method string, q any) error {
 	body, err := json.Marshal(q)
 	if err == nil {
-		ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, What: method, Body: body})
+		ep.Publish(subjectOf(server, requests), &Request{From: ep.opt.Server, Method: method, Body: body})
 	}
 	return err
 }
@@ -288,7 +288,7 @@ func (ep *Endpoint) receiveResponse(b []byte) error {
 
 // serveRequest handles one request. A panic fails only that request.
 func (ep *Endpoint) serveRequest(pub *core.Publisher, c *Request) (body any, err *api.Error) {
-	if failed := pub.Guard("another server's request", c.What, func() { body, err = ep.opt.Serve(pub, c) }); failed != nil {
+	if failed := pub.Guard("another server's request", c.Method, func() { body, err = ep.opt.Serve(pub, c) }); failed != nil {
 		return nil, api.ErrStreamGeneralError.With(failed)
 	}
 	return body, err

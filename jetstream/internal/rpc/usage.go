@@ -104,7 +104,7 @@ type StoredElsewhere struct {
 func (x *StoredElsewhere) Publish(ep *Endpoint, here map[string]Stored, online []string) {
 	if m := x.nextReport(here, online); m != nil {
 		m.From = ep.opt.Server
-		ep.Publish(Use, m)
+		ep.Publish(UsageSubject, m)
 	}
 }
 
@@ -145,8 +145,8 @@ func (x *StoredElsewhere) forgetLocked(outdated func(server string, u reportedUs
 	}
 }
 
-// NoteUse records another server's report.
-func (x *StoredElsewhere) NoteUse(b []byte) error {
+// NoteUsage records another server's report.
+func (x *StoredElsewhere) NoteUsage(b []byte) error {
 	var m useMessage
 	if err := json.Unmarshal(b, &m); err != nil {
 		return err

@@ -14,7 +14,7 @@ func deliver(t *testing.T, x *StoredElsewhere, m *useMessage) {
 	m.From = "B"
 	text, err := json.Marshal(m)
 	if err == nil {
-		err = x.NoteUse(text)
+		err = x.NoteUsage(text)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -217,7 +217,7 @@ func (src *Source) keepTrace(header []byte) []byte {
 	if src.config.External == nil {
 		return header
 	}
-	return events.StripHeader(header)
+	return events.StripLifecycleHeaders(header)
 }
 
 // sourceHeader returns a sourced message's header block, with the header that names its source.

@@ -311,7 +311,7 @@ func (b *bench) loseLead(another bool) error {
 	s := b.stream
 	take := s.Messages.(*file.Store).Rollback
 	if b.skipRollback {
-		take = func() error { return s.Messages.(*file.Store).Release(s.index) }
+		take = func() error { return s.Messages.(*file.Store).WriteCommitted(s.index) }
 	}
 	if err := s.stopLeading(take); err != nil {
 		return err

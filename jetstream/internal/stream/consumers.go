@@ -233,8 +233,8 @@ func (s *Stream) VisibleConsumers() []*consumer.Consumer {
 // Consumer returns the named consumer, or nil if there is none.
 func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[name] }
 
-// WhyOffline returns why a consumer is offline, "" if it is not.
-func (s *Stream) WhyOffline(name string) string { return s.offline[layout.FileName(name)] }
+// OfflineReason returns why a consumer is offline, "" if it is not.
+func (s *Stream) OfflineReason(name string) string { return s.offline[layout.FileName(name)] }
 
 // NumVisible returns the number of consumers that users see. Any goroutine may call it.
 func (s *Stream) NumVisible() int { return int(s.numVisible.Load()) }

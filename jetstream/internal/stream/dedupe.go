@@ -103,7 +103,7 @@ func (s *Stream) recoverDedupe(now int64) error {
 	}
 	for seq := max(known+1, s.Messages.SeqByTime(now-int64(s.dedupe.window))); seq <= state.LastSeq; seq++ {
 		at, err := s.Messages.Next(nil, seq, &s.scratch)
-		if vfs.Short(err) {
+		if vfs.IsShortage(err) {
 			return err
 		}
 		if err != nil && at == 0 {

@@ -254,8 +254,8 @@ func (g *DirectGet) sendAll(p *core.Publisher, q *api.MsgGetRequest, seqs []uint
 	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\nNats-UpTo-Sequence: %d", len(seqs)-sent, last, upTo))
 }
 
-// HaveSame reports whether a mirror has the messages of its origin and no others.
-func HaveSame(mirror, origin *Stream) bool {
+// HaveSameMessages reports whether a mirror has the messages of its origin and no others.
+func HaveSameMessages(mirror, origin *Stream) bool {
 	a, b := mirror.Messages.State(), origin.Messages.State()
 	return a.Messages == b.Messages && a.Bytes == b.Bytes && a.Subjects == b.Subjects && a.FirstSeq == b.FirstSeq && a.LastSeq == b.LastSeq
 }

@@ -105,7 +105,7 @@ func (s *Stream) release(index uint64) error {
 	committed, last := s.committed, s.lastCommitted
 	s.noteCommitted(index)
 	s.publisher.EndBatch() // the journal has it, so replies need not wait for the file
-	if err := s.FileStore().Release(index); err != nil {
+	if err := s.FileStore().WriteCommitted(index); err != nil {
 		s.committed, s.lastCommitted = committed, last
 		return err
 	}

@@ -68,7 +68,7 @@ func (s *Stream) dueSweep() *file.Sweep {
 	defer e.mu.Unlock()
 	if !e.looked {
 		_, err := metafile.Read(s.Env.FS, s.Dir, sweepFile)
-		if e.looked = !vfs.Short(err); e.looked && !errors.Is(err, vfs.ErrNotExist) {
+		if e.looked = !vfs.IsShortage(err); e.looked && !errors.Is(err, vfs.ErrNotExist) {
 			e.sweep = new(file.Sweep)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// DescribeFollowing returns the consumers of a follower, sorted by name, and nothing for a leader. What
+// FollowerConsumers returns the consumers of a follower, sorted by name, and nothing for a leader. What
 // only the leader knows, such as num_pending and num_waiting, is zero. [JC-101]
-func (s *Stream) DescribeFollowing() (list []*api.ConsumerInfo) {
+func (s *Stream) FollowerConsumers() (list []*api.ConsumerInfo) {
 	follows := false
 	if s.Inspect(func() { follows = !s.isLeading() }) != nil || !follows {
 		return nil
@@ -45,7 +45,7 @@ func (s *Stream) DescribeFollowing() (list []*api.ConsumerInfo) {
 // they may have been deleted just now.
 func (s *Stream) readConsumers() map[string]*layout.ConsumerMeta {
 	stored := make(map[string]*layout.ConsumerMeta)
-	for _, dir := range []string{path.Join(s.Dir, layout.PassingDir), path.Join(s.Dir, layout.ConsumersDir)} {
+	for _, dir := range []string{path.Join(s.Dir, layout.ShortLivedDir), path.Join(s.Dir, layout.ConsumersDir)} {
 		names, _ := metafile.List(s.Env.FS, dir)
 		for _, name := range names {
 			if meta, err := layout.ReadConsumer(s.Env.FS, dir, name); err == nil {

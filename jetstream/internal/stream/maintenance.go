@@ -89,7 +89,7 @@ func (s *Stream) Maintain() {
 // noteMaintenance makes the stream read only after an error in background work. A full disk and a lack
 // of file descriptors do not count, since both may be temporary. [J-70]
 func (s *Stream) noteMaintenance(err error) {
-	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.Short(err) && !s.stopping.Load() {
+	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) && !vfs.IsShortage(err) && !s.stopping.Load() {
 		s.fail(err)
 	}
 }

@@ -228,7 +228,7 @@ func (s *Stream) storedHeader(p *publication) []byte {
 		hdr = headers.StripStatus(hdr)
 	}
 	if !p.sourced {
-		hdr = s.rememberTrace(p, events.StripHeader(hdr))
+		hdr = s.rememberTrace(p, events.StripLifecycleHeaders(hdr))
 	}
 	return hdr
 }

@@ -60,7 +60,7 @@ func (s *Stream) RecoverConsumers() error {
 	}
 	s.clock.Advance()
 	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); vfs.Short(err) && s.isReplicated() {
+		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) && s.isReplicated() {
 			return err // another replica leads, and serves the consumer
 		} else if err != nil {
 			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)
@@ -68,12 +68,12 @@ func (s *Stream) RecoverConsumers() error {
 		}
 	}
 	s.unopened.Store(new(slices.Sorted(maps.Keys(s.offline))))
-	dir = path.Join(s.Dir, layout.PassingDir)
+	dir = path.Join(s.Dir, layout.ShortLivedDir)
 	if names, err = metafile.List(fs, dir); err != nil {
 		return err
 	}
 	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); vfs.Short(err) {
+		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) {
 			return err
 		} else if err != nil { // lost in a power cut, or it was in memory
 			// Messages that only an in-memory consumer retained may be removed. An unreadable file is

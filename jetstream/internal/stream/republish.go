@@ -46,7 +46,7 @@ func (r *republishRule) apply(stream string, m *store.Record, before uint64) (su
 // appendStoredHeader appends a message's headers, followed by its stream, subject, sequence and
 // timestamp. [J-18]
 func appendStoredHeader(b []byte, stream string, m *store.Record) []byte {
-	if h := events.StripHeader(m.Header); len(h) > 2 {
+	if h := events.StripLifecycleHeaders(m.Header); len(h) > 2 {
 		b = append(b, h[:len(h)-2]...)
 	} else {
 		b = append(b, api.HeaderVersion+"\r\n"...)

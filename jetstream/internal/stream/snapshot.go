@@ -75,7 +75,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		s.unsubscribe()
 		sm.target, sm.begun, sm.current = catchup.Receiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
-		if err = s.FileStore().BeginImage(); err == nil {
+		if err = s.FileStore().BeginSnapshot(); err == nil {
 			s.snapshots.Add(1) // its position is 0 by now, and nothing is removed yet
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}

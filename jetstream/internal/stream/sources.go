@@ -56,9 +56,9 @@ func (s *Stream) syncSources() {
 	s.sourceCount.Store(int64(len(s.sources)))
 }
 
-// ForgetSources records the sources that next drops, before it takes effect, so that their
+// RecordDroppedSources records the sources that next drops, before it takes effect, so that their
 // consumers are deleted even if the server is killed in between.
-func (s *Stream) ForgetSources(next *api.StreamConfig) error {
+func (s *Stream) RecordDroppedSources(next *api.StreamConfig) error {
 	if s.sourceCount.Load() == 0 {
 		return nil
 	}

@@ -143,9 +143,9 @@ func (sm *StateMachine) Committed(index uint64) error {
 	return sm.stream.unlessBroken(func() error { return sm.stream.release(index) })
 }
 
-// Compare asks the followers to compare their totals with this replica's, if it is the leader and has
+// CompareTotals asks the followers to compare their totals with this replica's, if it is the leader and has
 // changed since the last comparison.
-func (sm *StateMachine) Compare() {
+func (sm *StateMachine) CompareTotals() {
 	if s := sm.stream; s.isLeading() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.compared {
 		sm.compared = sm.Applied() + 1
 		s.mustCommit, s.notes = true, append(s.notes, note{Kind: noteTotals})

@@ -60,7 +60,7 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 		file := bad.disk.Bytes("data/consumers/EACH.meta")
 		file[len(file)/2] ^= 1
 		s := bad.bench.stream
-		if all.moveLead(bad); s.WhyOffline("EACH") == "" || len(s.HealthProblems()) != 1 {
+		if all.moveLead(bad); s.OfflineReason("EACH") == "" || len(s.HealthProblems()) != 1 {
 			t.Fatalf("the consumer is not offline, and health says %v", s.HealthProblems())
 		}
 		if all.moveLead(good); len(s.HealthProblems()) > 0 {
@@ -76,8 +76,8 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 			})
 		}})
 		all.stepUntil("all have the update", all.settled)
-		if all.moveLead(bad); s.Consumer("EACH") == nil || s.WhyOffline("EACH") != "" || len(s.HealthProblems()) > 0 {
-			t.Errorf("the consumer is offline for %q, and health says %v", s.WhyOffline("EACH"), s.HealthProblems())
+		if all.moveLead(bad); s.Consumer("EACH") == nil || s.OfflineReason("EACH") != "" || len(s.HealthProblems()) > 0 {
+			t.Errorf("the consumer is offline for %q, and health says %v", s.OfflineReason("EACH"), s.HealthProblems())
 		}
 	})
 }
@@ -99,7 +99,7 @@ func TestReplicaDoesNotLeadWithoutAConsumer(t *testing.T) {
 			return short.broken || short.host == nil || short.bench.stream.isLeading()
 		})
 		if short.host != nil && !short.broken {
-			t.Errorf("it leads, and the consumer is offline: %s", short.bench.stream.WhyOffline("EACH"))
+			t.Errorf("it leads, and the consumer is offline: %s", short.bench.stream.OfflineReason("EACH"))
 		}
 	})
 }

@@ -180,7 +180,7 @@ func (m *member) start() error {
 		return err
 	}
 	x := machine{m.sm, m}
-	m.host, err = raft.Open(raft.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) raft.StateMachine { return x }, AllCurrent: func() bool { return true }})
+	m.host, err = raft.Open(raft.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) raft.StateMachine { return x }, PeersUpToDate: func() bool { return true }})
 	if err != nil || len(m.host.Saved()) == 0 {
 		return err
 	}
@@ -282,7 +282,7 @@ func (all *members) publish(b *bench, n int) {
 func (m *member) addConsumer() error {
 	s := m.bench.stream
 	cfg := &api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, AckWait: 200 * time.Millisecond, MaxDeliver: -1}
-	if s.Consumer("EACH") != nil || s.WhyOffline("EACH") != "" {
+	if s.Consumer("EACH") != nil || s.OfflineReason("EACH") != "" {
 		return nil
 	}
 	if err := cfg.Prepare(&api.ConsumerEnv{Stream: s.Config()}, false); err != nil {

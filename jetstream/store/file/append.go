@@ -309,7 +309,7 @@ func (s *Store) fill(size int64) error {
 
 // full wraps ErrFull around the error of a full disk or of another resource shortage.
 func full(err error) error {
-	if vfs.Short(err) && !errors.Is(err, store.ErrFull) {
+	if vfs.IsShortage(err) && !errors.Is(err, store.ErrFull) {
 		return fmt.Errorf("%w: %w", store.ErrFull, err)
 	}
 	return err

@@ -126,7 +126,7 @@ func (s *Store) writeCheckpoint() error {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
 	if err := metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
-		s.diskFull = s.diskFull || trash > 0 && vfs.NoRoom(err)
+		s.diskFull = s.diskFull || trash > 0 && vfs.IsNoSpace(err)
 		return fmt.Errorf("checkpoint: %w", full(err))
 	}
 	s.diskFull = false

@@ -149,7 +149,7 @@ func (s *Store) flush() error {
 		return nil
 	}
 	err := s.noteShortage(s.writeActive(end))
-	if vfs.Short(err) {
+	if vfs.IsShortage(err) {
 		return s.undo(err)
 	} else if err != nil {
 		return s.fail(fmt.Errorf("write segment %d: %w", s.active.id, err))
@@ -178,7 +178,7 @@ func (s *Store) undo(cause error) error {
 	before, limits := s.state, s.limits
 	s.noteUnsynced()
 	s.retireAll()
-	if err := s.reloadLocked(true); vfs.Short(err) {
+	if err := s.reloadLocked(true); vfs.IsShortage(err) {
 		s.retireAll()
 		s.state = before
 		s.written, s.synced = 0, 0 // noteUnsynced has recorded the unsynced part
@@ -194,7 +194,7 @@ func (s *Store) undo(cause error) error {
 // fail makes the stream read only. Its error is never ErrFull or a shortage, even if one has led to it:
 // those tell the caller that the batch is undone, and that the stream stays usable.
 func (s *Store) fail(err error) error {
-	if errors.Is(err, store.ErrFull) || vfs.Short(err) {
+	if errors.Is(err, store.ErrFull) || vfs.IsShortage(err) {
 		err = errors.New(err.Error())
 	}
 	s.failed = err
@@ -213,7 +213,7 @@ func (s *Store) sync() error {
 		err = s.syncActive()
 		s.stale = err != nil
 	}
-	if vfs.Short(err) {
+	if vfs.IsShortage(err) {
 		return full(err)
 	} else if err != nil {
 		return s.fail(fmt.Errorf("sync: %w", err))
@@ -289,7 +289,7 @@ func (s *Store) eraseStagedLocked() {
 func (s *Store) eraseNow() error {
 	for len(s.batch.erase) > 0 {
 		e := &s.batch.erase[0]
-		if err := s.eraseOne(e); vfs.Short(err) {
+		if err := s.eraseOne(e); vfs.IsShortage(err) {
 			e.again = true
 			return nil
 		} else if err != nil && !errors.Is(err, vfs.ErrNotExist) {

@@ -8,3 +8,45 @@ import "github.com/midge-nats/midge/jetstream/store"
 func (s *Store) Redo(applied uint64, changes []byte, seen func(m *store.Record)) error {
 	return s.Apply(applied, changes, seen)
 }
+
+// Release is the former name of WriteCommitted.
+//
+// Deprecated: Use WriteCommitted.
+func (s *Store) Release(applied uint64) error { return s.WriteCommitted(applied) }
+
+// HealFrom is the former name of RepairFrom.
+//
+// Deprecated: Use RepairFrom.
+func (s *Store) HealFrom(fetch func(seq uint64, into *store.Record) error) { s.RepairFrom(fetch) }
+
+// LoadAgreed is the former name of LoadCommitted.
+//
+// Deprecated: Use LoadCommitted.
+func (s *Store) LoadAgreed(seq uint64, into *store.Record) error { return s.LoadCommitted(seq, into) }
+
+// Image is the former name of Snapshot.
+//
+// Deprecated: Use Snapshot.
+type Image = Snapshot
+
+// Image is the former name of Snapshot.
+//
+// Deprecated: Use Snapshot.
+func (s *Store) Image() (*Snapshot, error) { return s.Snapshot() }
+
+// BeginImage is the former name of BeginSnapshot.
+//
+// Deprecated: Use BeginSnapshot.
+func (s *Store) BeginImage() error { return s.BeginSnapshot() }
+
+// RemoveGone is the former name of ApplyRemoved.
+//
+// Deprecated: Use ApplyRemoved.
+func (s *Store) RemoveGone(gone []byte) error { return s.ApplyRemoved(gone) }
+
+// Gone is the former name of Removed.
+//
+// Deprecated: Use Removed.
+func (x *Snapshot) Gone(from, below uint64) (gone []byte, next uint64, err error) {
+	return x.Removed(from, below)
+}

@@ -22,7 +22,7 @@ func (s *Store) hasGarbageLocked() bool {
 // noteShortage makes the next Maintain free what it can if err is that of a full disk. It returns err.
 // REQUIRES: wmu.
 func (s *Store) noteShortage(err error) error {
-	s.diskFull = s.diskFull || err != nil && vfs.NoRoom(err)
+	s.diskFull = s.diskFull || err != nil && vfs.IsNoSpace(err)
 	return err
 }
 

@@ -275,7 +275,7 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, unixNano int64, ok bool) {
 	e, err := g.entry(i)
 	if err != nil {
-		return g.base, math.MaxInt64, vfs.Short(err)
+		return g.base, math.MaxInt64, vfs.IsShortage(err)
 	}
 	seq = g.seqOf(e)
 	if g.isDead(seq) {
@@ -286,7 +286,7 @@ func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, un
 		err = s.loadDisk(g, e.Off(), r)
 	}
 	if err != nil {
-		return seq, math.MaxInt64, vfs.Short(err)
+		return seq, math.MaxInt64, vfs.IsShortage(err)
 	}
 	return seq, r.Time, true
 }

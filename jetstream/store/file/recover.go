@@ -140,7 +140,7 @@ func (r *recoverer) run() error {
 	s.recovering = true
 	defer func() { s.recovering = false }()
 	err := s.readCheckpoint(r)
-	if errors.Is(err, store.ErrKey) || vfs.Short(err) {
+	if errors.Is(err, store.ErrKey) || vfs.IsShortage(err) {
 		return err
 	}
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 // Maintain rewrites its segment with the fetched messages. A message that no replica has stays recorded as
 // lost.
 
-// HealFrom sets the function that reads a damaged message from other replicas. fetch fails with
+// RepairFrom sets the function that reads a damaged message from other replicas. fetch fails with
 // store.ErrLost if none of them has the message either. It must be set before the store is used.
-func (s *Store) HealFrom(fetch func(seq uint64, into *store.Record) error) { s.fetch = fetch }
+func (s *Store) RepairFrom(fetch func(seq uint64, into *store.Record) error) { s.fetch = fetch }
 
 // Load implements store.Stream.
 func (s *Store) Load(seq uint64, into *store.Record) error {
@@ -42,10 +42,10 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	}
 }
 
-// LoadAgreed reads a message from this server's files on behalf of another replica. It fails with
+// LoadCommitted reads a message from this server's files on behalf of another replica. It fails with
 // store.ErrNotFound if the result would be uncommitted or uncertain: a failed store may have removed a
 // message in memory that still exists.
-func (s *Store) LoadAgreed(seq uint64, into *store.Record) error {
+func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	s.mu.RLock()

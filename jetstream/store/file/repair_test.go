@@ -32,7 +32,7 @@ func TestMissingFrontIsNotRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		var r store.Record
-		if err := s.LoadAgreed(m.Msgs[0].Seq, &r); !errors.Is(err, store.ErrNotFound) {
+		if err := s.LoadCommitted(m.Msgs[0].Seq, &r); !errors.Is(err, store.ErrNotFound) {
 			t.Errorf("another replica is told of a message that is missing: %v", err)
 		}
 		if st := s.State(); st.Applied != 0 || st.LastSeq != 0 {
@@ -65,7 +65,7 @@ func TestErasedMessageCountsUntilItIsRemoved(t *testing.T) {
 		t.Helper()
 		index++
 		changes, err := leader.Changes(index)
-		if err = errors.Join(err, leader.Release(index), s.Apply(index, changes, func(*store.Record) {})); err != nil {
+		if err = errors.Join(err, leader.WriteCommitted(index), s.Apply(index, changes, func(*store.Record) {})); err != nil {
 			t.Fatal(err)
 		}
 		return changes

@@ -109,9 +109,9 @@ func (s *Store) endSegment() error {
 	return nil
 }
 
-// Release writes the uncommitted batches up to an index that Raft has committed. After ErrFull the store
+// WriteCommitted writes the uncommitted batches up to an index that Raft has committed. After ErrFull the store
 // has dropped all uncommitted batches, and must be given them again with Apply.
-func (s *Store) Release(applied uint64) error {
+func (s *Store) WriteCommitted(applied uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.writable(); err != nil {

@@ -91,7 +91,7 @@ func (a *replicaPair) step() error {
 		n := a.rng.IntN(len(a.uncommitted) + 1)
 		a.log = append(a.log, a.uncommitted[:n]...)
 		a.uncommitted = a.uncommitted[n:]
-		if err := s.Release(uint64(len(a.log))); err != nil {
+		if err := s.WriteCommitted(uint64(len(a.log))); err != nil {
 			return fmt.Errorf("write committed: %w", err)
 		}
 		return a.follow(1 - a.leader)
@@ -233,7 +233,7 @@ func TestHostileChanges(t *testing.T) {
 			}
 		}
 		a.log = append(a.log, logEntry{changes, a.runner.Model.Clone()})
-		if err := errors.Join(a.replicas[0].Release(uint64(len(a.log))), a.follow(1)); err != nil {
+		if err := errors.Join(a.replicas[0].WriteCommitted(uint64(len(a.log))), a.follow(1)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -106,7 +106,7 @@ func (s *Store) undoWrite(cause error, from int64) error {
 // shortage returns ErrFull if the state in memory is out of date, because a resource shortage has made a read
 // from disk fail.
 func (s *Store) shortage() error {
-	if b := s.broken.Load(); b != nil && vfs.Short(*b) {
+	if b := s.broken.Load(); b != nil && vfs.IsShortage(*b) {
 		return fmt.Errorf("%w: %w", store.ErrFull, *b)
 	}
 	return nil

@@ -133,7 +133,7 @@ func TestOutOfDescriptors(t *testing.T) {
 				} else if !errors.Is(err, store.ErrFull) {
 					t.Fatalf("%v from call %d: message %d: %v", cause, from, i, err)
 				}
-				if _, err := s.Maintain(0); err != nil && !vfs.Short(err) {
+				if _, err := s.Maintain(0); err != nil && !vfs.IsShortage(err) {
 					t.Fatalf("%v from call %d: maintain: %v", cause, from, err)
 				}
 			}

@@ -20,10 +20,10 @@ import (
 // segment are relative.
 const maxSnapshotSpan = 1 << 28
 
-// Image is the state of a stream at one log index, for a replica that is behind. Messages that are removed
+// Snapshot is the state of a stream at one log index, for a replica that is behind. Messages that are removed
 // afterwards are missing from it; the entry that removes them, which the replica applies later, has nothing
 // left to do.
-type Image struct {
+type Snapshot struct {
 	s         *Store
 	state     format.Commit
 	consumers []byte // as in changes
@@ -31,9 +31,9 @@ type Image struct {
 	frames, changes []byte // memory of Messages, until End
 }
 
-// Image returns the state as of the last change. It fails with ErrUncommitted while changes are
+// Snapshot returns the state as of the last change. It fails with ErrUncommitted while changes are
 // uncommitted, and with ErrLost if a message is damaged here: another replica has it intact.
-func (s *Store) Image() (*Image, error) {
+func (s *Store) Snapshot() (*Snapshot, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.checkShareable(); err != nil {
@@ -41,7 +41,7 @@ func (s *Store) Image() (*Image, error) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	x := &Image{s: s, state: format.Commit{Applied: s.applied, Next: s.next, Floor: s.floor, Time: s.lastTime}}
+	x := &Snapshot{s: s, state: format.Commit{Applied: s.applied, Next: s.next, Floor: s.floor, Time: s.lastTime}}
 	x.consumers = format.AppendChange(nil, format.KindConsumers, 0, nil)
 	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
 		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, s.consumers[name].state.AppendState(format.AppendName(nil, name)))
@@ -64,11 +64,11 @@ func (s *Store) checkShareable() error {
 }
 
 // Next returns the sequence that the next message would have had.
-func (x *Image) Next() uint64 { return x.state.Next }
+func (x *Snapshot) Next() uint64 { return x.state.Next }
 
-// Gone returns the encoded ranges of sequences in [from, below) that hold no message, and the sequence to
+// Removed returns the encoded ranges of sequences in [from, below) that hold no message, and the sequence to
 // continue with. The receiver passes them to ApplyRemoved.
-func (x *Image) Gone(from, below uint64) (gone []byte, next uint64, err error) {
+func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -101,17 +101,17 @@ func (x *Image) Gone(from, below uint64) (gone []byte, next uint64, err error) {
 // maxScanned bounds the messages that one call of Removed visits, since it holds the locks.
 const maxScanned = 1 << 15
 
-// BeginImage durably sets the applied index to 0. It is called before state that is kept outside the store
+// BeginSnapshot durably sets the applied index to 0. It is called before state that is kept outside the store
 // is removed, so that after a crash the replica does not resume without that state.
-func (s *Store) BeginImage() error {
-	if err := s.RemoveGone(nil); err != nil {
+func (s *Store) BeginSnapshot() error {
+	if err := s.ApplyRemoved(nil); err != nil {
 		return err
 	}
 	return s.Sync()
 }
 
-// RemoveGone removes the messages that another replica's snapshot lacks, and sets the applied index to 0.
-func (s *Store) RemoveGone(gone []byte) error {
+// ApplyRemoved removes the messages that another replica's snapshot lacks, and sets the applied index to 0.
+func (s *Store) ApplyRemoved(gone []byte) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if len(s.uncommitted) > 0 || s.batch.dirty {
@@ -151,7 +151,7 @@ func (s *Store) removeGoneLocked(gone []byte) error {
 //
 // While changes are uncommitted it fails with ErrUncommitted, but only at a gap: messages never change,
 // whereas a removal may be rolled back.
-func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, err error) {
+func (x *Snapshot) Messages(from uint64, size int) (changes []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -185,7 +185,7 @@ func (x *Image) Messages(from uint64, size int) (changes []byte, next uint64, er
 }
 
 // End returns the last part of the snapshot, which holds the consumers.
-func (x *Image) End() []byte {
+func (x *Snapshot) End() []byte {
 	x.frames, x.changes = nil, nil
 	return append(format.AppendChangesHead(nil, x.s.stream, &x.state), x.consumers...)
 }

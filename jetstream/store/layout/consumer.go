@@ -23,7 +23,7 @@ type ConsumerNote struct {
 func (n *ConsumerNote) Write(fs vfs.FS, dir string) error {
 	dirName, write := path.Join(dir, ConsumersDir), metafile.Write
 	if n.Passing {
-		dirName, write = path.Join(dir, PassingDir), metafile.WriteHint
+		dirName, write = path.Join(dir, ShortLivedDir), metafile.WriteHint
 	}
 	name, err := ConsumerFile(fs, dirName, n.Name)
 	if err != nil {
@@ -37,7 +37,7 @@ func (n *ConsumerNote) Write(fs vfs.FS, dir string) error {
 
 // EachConsumer calls f for each consumer that is in a stream's directory.
 func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
-	for _, dirName := range []string{ConsumersDir, PassingDir} {
+	for _, dirName := range []string{ConsumersDir, ShortLivedDir} {
 		dir := path.Join(streamDir, dirName)
 		names, err := metafile.List(fs, dir)
 		if err != nil {
@@ -48,7 +48,7 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerNote)) error {
 			if err != nil {
 				return fmt.Errorf("consumer %s: %w", name, err)
 			}
-			f(ConsumerNote{Name: meta.Name, Passing: dirName == PassingDir, Text: text})
+			f(ConsumerNote{Name: meta.Name, Passing: dirName == ShortLivedDir, Text: text})
 		}
 	}
 	return nil
@@ -63,7 +63,7 @@ func ReadConsumer(fs vfs.FS, dirName, name string) (*ConsumerMeta, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(dirName) == PassingDir:
+	case meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(dirName) == ShortLivedDir:
 		return nil, ErrInMemory
 	case meta.Config == nil || FileName(meta.Name) != name && DistinctFileName(meta.Name) != name:
 		return nil, errors.New("the configuration belongs to another consumer")
@@ -81,7 +81,7 @@ func readConsumer(fs vfs.FS, dirName, name string) (meta ConsumerMeta, text []by
 
 // ClearConsumers removes the consumers' files from a stream's directory.
 func ClearConsumers(fs vfs.FS, dir string) error {
-	for _, dirName := range []string{ConsumersDir, PassingDir} {
+	for _, dirName := range []string{ConsumersDir, ShortLivedDir} {
 		if err := metafile.ClearOwn(fs, path.Join(dir, dirName)); err != nil {
 			return err
 		}

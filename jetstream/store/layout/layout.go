@@ -38,7 +38,7 @@ const (
 	DeletedFile   = "deleted"
 	MsgsDir       = "msgs"
 	ConsumersDir  = "consumers"
-	PassingDir    = "passing"
+	ShortLivedDir = "passing"
 	DeletedPrefix = ".deleted-" // of directories that format 1 was deleting when it crashed
 
 	ImportingPrefix = ".importing-" // of the unfinished copy of a nats-server's stream
@@ -103,8 +103,8 @@ type StreamMeta struct {
 // PlacedMeta is a StreamMeta that also says in which directory the stream is.
 type PlacedMeta struct {
 	StreamMeta
-	Folder string `json:"folder,omitempty"` // its name, unless that is the stream's
-	Group  string `json:"group,omitempty"`  // the stream's Raft group, "" if it is not replicated
+	DirName string `json:"folder,omitempty"` // its name, unless that is the stream's
+	Group   string `json:"group,omitempty"`  // the stream's Raft group, "" if it is not replicated
 	// Migrated is set while the replica waits for the other replicas of a migrated nats-server cluster.
 	Migrated *Migrated `json:"former,omitempty"`
 }
@@ -114,7 +114,7 @@ type PlacedMeta struct {
 func WriteStream(fs vfs.FS, dir string, stream StreamMeta, group string) error {
 	meta := PlacedMeta{StreamMeta: stream, Group: group}
 	if dirName := path.Base(dir); dirName != stream.Name {
-		meta.Folder = dirName
+		meta.DirName = dirName
 	}
 	text, err := json.Marshal(&meta)
 	if err != nil {
@@ -151,15 +151,15 @@ const (
 	HoldsOthers                 // anything else
 )
 
-// Look returns what a directory holds. Only files that midge has written prove that the directory is
+// Inspect returns what a directory holds. Only files that midge has written prove that the directory is
 // midge's.
-func Look(fs vfs.FS, dir string) Content {
+func Inspect(fs vfs.FS, dir string) Content {
 	names, err := fs.List(dir)
 	switch {
 	case err != nil: // a file, or not for us to read
 		return HoldsOthers
-	case Hollow(fs, dir, names):
-		if slices.ContainsFunc(names, func(n string) bool { return metafile.Unfinished(fs, dir, n) }) {
+	case IsHollow(fs, dir, names):
+		if slices.ContainsFunc(names, func(n string) bool { return metafile.IsUnfinished(fs, dir, n) }) {
 			return HoldsRemains
 		}
 		return HoldsNothing
@@ -184,28 +184,28 @@ func Look(fs vfs.FS, dir string) Content {
 	return HoldsOthers
 }
 
-// Hollow reports whether a directory with these entries holds only what a power loss leaves while a stream
+// IsHollow reports whether a directory with these entries holds only what a power loss leaves while a stream
 // is created or removed: empty subdirectories and unfinished metadata.
-func Hollow(fs vfs.FS, dir string, names []string) bool {
+func IsHollow(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
-		if metafile.Unfinished(fs, dir, n) {
+		if metafile.IsUnfinished(fs, dir, n) {
 			continue
 		}
 		below, err := fs.List(path.Join(dir, n))
-		if err != nil || len(below) > 0 || !slices.Contains([]string{MsgsDir, ConsumersDir, PassingDir}, n) {
+		if err != nil || len(below) > 0 || !slices.Contains([]string{MsgsDir, ConsumersDir, ShortLivedDir}, n) {
 			return false
 		}
 	}
 	return true
 }
 
-// ErrForeign is the error of Clear for a directory that also holds files of other programs.
-var ErrForeign = errors.New("holds files that are not midge's")
+// ErrOtherFiles is the error of Clear for a directory that also holds files of other programs.
+var ErrOtherFiles = errors.New("holds files that are not midge's")
 
 // Clear removes midge's files from a stream's directory, the metadata named in marks last, and then the
 // directory. If other files are there, they stay and it returns ErrOtherFiles.
 func Clear(fs vfs.FS, dir string, marks ...string) error {
-	for _, sub := range []string{MsgsDir, ConsumersDir, PassingDir} {
+	for _, sub := range []string{MsgsDir, ConsumersDir, ShortLivedDir} {
 		if err := metafile.ClearOwn(fs, path.Join(dir, sub)); err != nil {
 			return err
 		}
@@ -217,7 +217,7 @@ func Clear(fs vfs.FS, dir string, marks ...string) error {
 		return err
 	}
 	if _, err := fs.List(dir); err == nil {
-		return fmt.Errorf("%s %w", dir, ErrForeign)
+		return fmt.Errorf("%s %w", dir, ErrOtherFiles)
 	}
 	return nil
 }
@@ -235,7 +235,7 @@ func FreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool) (di
 		}
 		dir := path.Join(parent, name)
 		names, err := fs.List(dir)
-		if errors.Is(err, vfs.ErrNotExist) || err == nil && Hollow(fs, dir, names) {
+		if errors.Is(err, vfs.ErrNotExist) || err == nil && IsHollow(fs, dir, names) {
 			return dir, nil
 		}
 	}
@@ -274,7 +274,7 @@ func ConsumerFile(fs vfs.FS, dirName, consumer string) (string, error) {
 		return apart, err
 	}
 	m, err := metafile.Read(fs, dirName, name)
-	if vfs.Short(err) { // it may be the other's
+	if vfs.IsShortage(err) { // it may be the other's
 		return "", err
 	}
 	var meta struct{ Name string }
@@ -284,12 +284,12 @@ func ConsumerFile(fs vfs.FS, dirName, consumer string) (string, error) {
 	return name, nil
 }
 
-// PassingThreshold is the longest inactive threshold of a short-lived consumer: one that expires before a
+// ShortLivedThreshold is the longest inactive threshold of a short-lived consumer: one that expires before a
 // machine is back from a power loss. Its file is not synced, so it survives the end of the process but
 // perhaps not a power loss.
-const PassingThreshold = time.Minute
+const ShortLivedThreshold = time.Minute
 
-// Passing reports whether a consumer is ephemeral and expires soon when it is not used.
-func Passing(cfg *api.ConsumerConfig) bool {
-	return cfg.Durable == "" && cfg.InactiveThreshold > 0 && cfg.InactiveThreshold <= PassingThreshold
+// IsShortLived reports whether a consumer is ephemeral and expires soon when it is not used.
+func IsShortLived(cfg *api.ConsumerConfig) bool {
+	return cfg.Durable == "" && cfg.InactiveThreshold > 0 && cfg.InactiveThreshold <= ShortLivedThreshold
 }

@@ -11,14 +11,14 @@ import (
 // ReadersFile stores the consumers on origin streams that an account still has to delete. It is in a
 // directory next to those of the streams, and has the name of the account's directory.
 type ReadersFile struct {
-	FS     vfs.FS
-	Dir    string
-	Folder func() string // returns the directory of the account's streams
+	FS         vfs.FS
+	Dir        string
+	AccountDir func() string // returns the directory of the account's streams
 }
 
 // Load returns the saved data, or nil if there is none.
 func (f ReadersFile) Load() ([]byte, error) {
-	m, err := metafile.Read(f.FS, f.Dir, path.Base(f.Folder()))
+	m, err := metafile.Read(f.FS, f.Dir, path.Base(f.AccountDir()))
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil, nil
 	}
@@ -28,7 +28,7 @@ func (f ReadersFile) Load() ([]byte, error) {
 // Save replaces the file, or removes it if text is empty.
 func (f ReadersFile) Save(text []byte) error {
 	if len(text) == 0 {
-		return metafile.Remove(f.FS, f.Dir, path.Base(f.Folder()))
+		return metafile.Remove(f.FS, f.Dir, path.Base(f.AccountDir()))
 	}
-	return metafile.Write(f.FS, f.Dir, path.Base(f.Folder()), text)
+	return metafile.Write(f.FS, f.Dir, path.Base(f.AccountDir()), text)
 }

@@ -62,7 +62,7 @@ func SyncAfterKill(fs vfs.FS, storeDir string) error {
 	root := path.Join(storeDir, "jetstream")
 	for _, account := range sync(root) {
 		for _, stream := range sync(path.Join(root, account)) {
-			for _, below := range []string{".", MsgsDir, ConsumersDir, PassingDir} {
+			for _, below := range []string{".", MsgsDir, ConsumersDir, ShortLivedDir} {
 				sync(path.Join(root, account, stream, below))
 			}
 		}

@@ -36,7 +36,7 @@ func ListStored(fs vfs.FS, root, account string) (list []Stored) {
 // cannot be read, and for one that was quarantined or that somebody has copied.
 func ReadStored(fs vfs.FS, dir, account string) (s Stored, ok bool) {
 	m, _, err := ReadPlaced(fs, dir)
-	if err != nil || cmp.Or(m.Folder, m.Name) != path.Base(dir) {
+	if err != nil || cmp.Or(m.DirName, m.Name) != path.Base(dir) {
 		return s, false
 	}
 	return Stored{Name: m.Name, Dir: dir, ID: Identity(account, m.Name, m.Created), Group: m.Group}, true
@@ -60,7 +60,7 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []Quarantined) {
 		}
 		nanos, err := strconv.ParseInt(stamp, 36, 64)
 		a := Quarantined{Stored{Dir: path.Join(dir, name)}, time.Unix(0, nanos)}
-		if err != nil || Look(fs, a.Dir) != HoldsStream {
+		if err != nil || Inspect(fs, a.Dir) != HoldsStream {
 			continue
 		}
 		if m, _, err := ReadPlaced(fs, a.Dir); err == nil {

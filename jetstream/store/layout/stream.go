@@ -11,11 +11,11 @@ import (
 
 // OtherDirError is the error for a directory that holds the stream of another directory:
 // somebody has renamed or copied it.
-type OtherDirError struct{ Stream, Folder string }
+type OtherDirError struct{ Stream, DirName string }
 
 // Error implements error.
 func (e *OtherDirError) Error() string {
-	return fmt.Sprintf("the configuration is that of stream %q, whose folder is called %q", e.Stream, e.Folder)
+	return fmt.Sprintf("the configuration is that of stream %q, whose folder is called %q", e.Stream, e.DirName)
 }
 
 // ReadStream reads the metadata of the stream in a directory, and checks that it can be served from there.
@@ -25,7 +25,7 @@ func ReadStream(fs vfs.FS, dir string) (meta *PlacedMeta, damaged bool, err erro
 	if meta, damaged, err = ReadPlaced(fs, dir); err != nil {
 		return nil, damaged, err
 	}
-	if dirName := cmp.Or(meta.Folder, meta.Name); dirName != path.Base(dir) {
+	if dirName := cmp.Or(meta.DirName, meta.Name); dirName != path.Base(dir) {
 		return meta, damaged, &OtherDirError{meta.Name, dirName}
 	}
 	if level := api.RequiredLevel(meta.Config.Metadata); level > api.Level {

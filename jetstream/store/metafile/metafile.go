@@ -77,7 +77,7 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		return fmt.Errorf("metadata: %s is not midge's and in the way", path.Join(dir, name+suffix))
 	}
 	if err := ReplaceFile(fs, path.Join(dir, name+suffix), format.EncodeMeta(generation, data), sync); err != nil {
-		if vfs.Short(err) {
+		if vfs.IsShortage(err) {
 			err = fmt.Errorf("%w: %w", store.ErrFull, err)
 		}
 		return fmt.Errorf("metadata: %w", err)
@@ -95,7 +95,7 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	switch {
 	case missing(curErr) && missing(oldErr):
 		return Meta{}, fmt.Errorf("metadata %s: %w", name, vfs.ErrNotExist)
-	case vfs.Short(curErr) || vfs.Short(oldErr): // the other one may be out of date
+	case vfs.IsShortage(curErr) || vfs.IsShortage(oldErr): // the other one may be out of date
 		return Meta{}, fmt.Errorf("metadata %s: %w", name, cmp.Or(vfs.Shortage(curErr), vfs.Shortage(oldErr)))
 	case curErr != nil && oldErr != nil:
 		return Meta{}, fmt.Errorf("metadata %s: %w: %w", name, store.ErrMeta, errors.Join(curErr, oldErr))

@@ -99,9 +99,9 @@ func recognize(fs vfs.FS, dir, name string) (bool, error) {
 	return false, nil
 }
 
-// Unfinished reports whether a file is metadata that Write had not completed when the system stopped, and
+// IsUnfinished reports whether a file is metadata that Write had not completed when the system stopped, and
 // that was therefore never in effect.
-func Unfinished(fs vfs.FS, dir, name string) bool {
+func IsUnfinished(fs vfs.FS, dir, name string) bool {
 	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
 	if !unfinished || !strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix) {
 		return false

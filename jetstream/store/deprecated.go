@@ -1,0 +1,6 @@
+package store
+
+// ErrAway is the former name of ErrReplicasUnavailable.
+//
+// Deprecated: Use ErrReplicasUnavailable.
+var ErrAway = ErrReplicasUnavailable
