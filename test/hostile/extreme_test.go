@@ -237,7 +237,7 @@ func (x *extremes) apiCalls() {
 		{"ACCOUNT.STREAM.MOVE.A.S", object{"server": "nobody"}, fieldsOf[api.MoveRequest]()}, {"ACCOUNT.STREAM.CANCEL_MOVE.A.S", nil, nil},
 		{"STREAM.LEADER.STEPDOWN.S", nowhere, step}, {"CONSUMER.LEADER.STEPDOWN.S.C", nowhere, step}, {"META.LEADER.STEPDOWN", nowhere, step},
 	}
-	for _, m := range inSource(x.t, `(newSystemCall\()?newCall\("([^"]+)"`, "jetstream/*.go") {
+	for _, m := range inSource(x.t, `(newSystemEndpoint\()?newEndpoint\("([^"]+)"`, "jetstream/*.go") {
 		pattern := strings.Split(m[2], ".")
 		i := slices.IndexFunc(calls, func(c apiCall) bool {
 			return slices.EqualFunc(pattern, strings.Split(c.subject, "."), func(p, s string) bool { return p == s || p == "*" || p == ">" })
