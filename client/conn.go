@@ -113,8 +113,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // +OK from a client is ignored
 }
 
-// handlePing answers PING. After the first one a client of protocol 1 also gets an INFO
-// with its account. [P-6]
+// handlePing responds to PING. After the first one a client of protocol 1 also gets an INFO with its account.
+// [P-6]
 func (c *Conn) handlePing() {
 	c.conn.AnswerPing()
 	c.conn.LogSent("PONG")

@@ -62,7 +62,7 @@ func describe(o *protocol.Connect) string {
 	return ""
 }
 
-// handleConnect processes CONNECT; a second one starts anew. [P-28]
+// handleConnect processes CONNECT; a second one starts over. [P-28]
 func (c *Conn) handleConnect(arg []byte) error {
 	o, err := c.parseConnect(arg)
 	if err != nil { // what was sent may hold a password
@@ -116,7 +116,7 @@ func (c *Conn) parseConnect(arg []byte) (o *protocol.Connect, err error) {
 
 var okay = []byte(protocol.OKLine)
 
-// replyOK answers an accepted operation of a verbose client.
+// replyOK sends +OK to a verbose client for an accepted operation.
 func (c *Conn) replyOK() {
 	if c.verbose {
 		c.conn.Reply(okay)

@@ -1,6 +1,5 @@
-// Package client is the client protocol on top of core: INFO and CONNECT,
-// publishing, subscribing, verbose and pedantic answers, and where a client's
-// message begins to be traced.
+// Package client is the client protocol on top of core: INFO and CONNECT, publishing, subscribing, verbose and
+// pedantic responses, and where a client's message begins to be traced.
 //
 // It is a part of the server, and its names may change: programs embed package server.
 //

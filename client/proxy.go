@@ -3,8 +3,8 @@ package client
 import "time"
 
 const (
-	// proxyHeaderTimeout is how long a connection may take for its PROXY protocol header, or for
-	// its first bytes if it has none. The reference waits as long. [V-21]
+	// proxyHeaderTimeout is how long a connection may take for its PROXY protocol header, or for its first
+	// bytes if it has none. nats-server waits as long. [V-21]
 	proxyHeaderTimeout = 5 * time.Second
 
 	// refusedHeaderTimeout is the same for a connection that is refused. Closing a socket with an

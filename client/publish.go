@@ -98,8 +98,8 @@ func (c *Conn) checkPublish(pub *core.Publisher, m *core.Msg) *protocol.Error {
 	return nil
 }
 
-// reservedSubject reports whether no client may publish to a subject, and has a
-// quick answer for nearly all of them. [P-20] [P-32]
+// reservedSubject reports whether no client may publish to a subject, with a fast path for nearly all
+// subjects. [P-20] [P-32]
 func (c *Conn) reservedSubject(s []byte) bool {
 	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false

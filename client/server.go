@@ -12,7 +12,7 @@ import (
 type Server struct {
 	broker     *core.Broker
 	auth       core.Authenticator
-	info       func(*protocol.Info) // fills in this server's INFO, without what is one client's own
+	info       func(*protocol.Info) // fills in this server's INFO, without the per-client fields
 	settings   atomic.Pointer[Settings]
 	system     func() *core.Account // nil without a system account
 	handshakes handshakeThrottle

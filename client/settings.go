@@ -29,8 +29,8 @@ type Settings struct {
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	AllowNonTLS    bool // TLS is offered, not required
-	// HandshakeFirst is whether TLS starts before INFO; with a fallback the
-	// server waits so long for it and then sends INFO in clear. [P-25]
+	// HandshakeFirst is whether TLS starts before INFO; with a fallback the server waits that long for it and
+	// then sends INFO in clear. [P-25]
 	HandshakeFirst bool
 	TLSFallback    time.Duration
 	TLSRate        int64             // handshakes in a second; 0 for any number

@@ -120,8 +120,8 @@ type SubjectPermission struct {
 	AllowPos, DenyPos Pos
 }
 
-// ResponsePermission allows answers to messages received. 0 means the default; negative
-// numbers mean that answers are unlimited, and that the permission never expires.
+// ResponsePermission allows responses to received messages. 0 means the default; negative numbers mean that
+// responses are unlimited, and that the permission never expires.
 type ResponsePermission struct {
 	MaxMsgs int
 	Expires time.Duration

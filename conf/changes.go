@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// changes returns the log lines of a reload, in the same order as the reference. [C-20]
+// changes returns the log lines of a reload, in the same order as nats-server. [C-20]
 func changes(old, next *Options) *Changes {
 	c := new(Changes)
 	c.compareLog(old, next)
@@ -44,7 +44,7 @@ func (c *Changes) compareLog(old, next *Options) {
 func (c *Changes) compareUsers(old, next *Options) {
 	c.addIf(old.MaxConn != next.MaxConn, "max_connections", next.MaxConn)
 	c.addIf(differ(old.Nkeys, next.Nkeys), "authorization nkey users")
-	// The reference logs these two with every reload.
+	// nats-server logs these two with every reload.
 	c.addIf(true, "authorization users")
 	c.addIf(true, "accounts")
 	c.addIf(old.Username != next.Username, "authorization username")
@@ -99,8 +99,8 @@ func (c *Changes) compareOther(old, next *Options) {
 	c.addIf(differ(old.Metadata, next.Metadata), "metadata")
 }
 
-// tlsChanged reports whether the client listener's TLS changes, its timeout
-// aside, which has a line of its own.
+// tlsChanged reports whether the client listener's TLS changes, apart from its timeout, which has a line of
+// its own.
 func tlsChanged(old, next *Options) bool {
 	if differ(old.TLSConfig, next.TLSConfig) {
 		return true

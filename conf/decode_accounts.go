@@ -187,7 +187,7 @@ func (d *decoder) traceSampling(f *field) int {
 		return 0
 	}
 	if n <= 0 || n > traceSampling {
-		// The spelling is the reference's.
+		// The spelling is nats-server's.
 		d.fail(f.Pos, "Ttrace destination sampling value %d is invalid, needs to be [1..100]", n)
 		return 0
 	}

@@ -73,7 +73,7 @@ func (d *decoder) responseType(e *Export, f *field) {
 	e.ResponseType = typ
 }
 
-// responseThreshold decodes how long requesters wait for an answer.
+// responseThreshold decodes how long requesters wait for a response.
 func (d *decoder) responseThreshold(f *field) time.Duration {
 	v, ok := f.Node.Value.(string)
 	if !ok {

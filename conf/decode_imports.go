@@ -49,7 +49,7 @@ func init() {
 	}
 }
 
-// title returns a word with a capital.
+// title returns a word with its first letter in upper case.
 func title(word string) string { return strings.ToUpper(word[:1]) + strings.ToLower(word[1:]) }
 
 // source decodes {account, subject}.
@@ -91,8 +91,8 @@ func (d *decoder) imports(f *field) []*Import {
 	return list
 }
 
-// checkImport refuses invalid imports; services has those before this one. at is the
-// entry's end, where the reference reports problems of a whole entry.
+// checkImport refuses invalid imports; services has those before this one. at is the entry's end, where
+// nats-server reports problems of a whole entry.
 func (d *decoder) checkImport(i *importEntry, at place, services map[string]*Import) {
 	if i.Service == "" {
 		if i.Prefix != "" && i.To != "" {

@@ -112,8 +112,7 @@ func init() {
 	}
 }
 
-// decodeStoreDir decodes store_dir, which may stand at the top or in the jetstream block,
-// but not in both.
+// decodeStoreDir decodes store_dir, which may appear at the top or in the jetstream block, but not in both.
 func decodeStoreDir(d *decoder, o *Options, f *field) {
 	if o.StoreDir != "" {
 		d.fail(f.Pos, "Duplicate 'store_dir' configuration")

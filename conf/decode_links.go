@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/redact"
 )
 
-// The link blocks: what may stand in cluster, gateway and leafnodes.
+// The link blocks: what may appear in cluster, gateway and leafnodes.
 var (
 	clusterBlock        block[ClusterOpts]
 	gatewayBlock        block[GatewayOpts]

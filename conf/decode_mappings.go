@@ -96,7 +96,7 @@ func weight(v any) (uint8, error) {
 	return uint8(n), nil
 }
 
-// checkMapping refuses invalid destinations, with the checks in the reference's order.
+// checkMapping refuses invalid destinations, with the checks in nats-server's order.
 func (d *decoder) checkMapping(m *Mapping, at place) {
 	fail := func(err string) {
 		to := ""

@@ -2,7 +2,7 @@ package conf
 
 import "strings"
 
-// The errors for unknown keys, which begin as the reference's do.
+// The errors for unknown keys, which begin as nats-server's do.
 const (
 	unknownOCSP      unknownFormat = "error parsing ocsp config: unsupported field %q"
 	unknownOCSPPeer  unknownFormat = "error parsing tls peer config, unknown field [%q]"
@@ -21,7 +21,7 @@ func switchOrMap[T any](d *decoder, f *field, to *T, set func(bool), fields bloc
 	}
 }
 
-// decodeOCSPPeer decodes ocsp_peer. As in the reference, a negative time means the default. [V-1]
+// decodeOCSPPeer decodes ocsp_peer. As in nats-server, a negative time means the default. [V-1]
 func decodeOCSPPeer(d *decoder, t *tlsEntry, f *field) {
 	type P = OCSPPeer
 	p := &P{ClockSkew: DefaultOCSPClockSkew}

@@ -61,7 +61,7 @@ func decodeResolver(d *decoder, o *Options, f *field) {
 	}
 }
 
-// unknownResolver is the reference's refusal of a kind of resolver.
+// unknownResolver is nats-server's error for an unknown kind of resolver.
 const unknownResolver = `error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`
 
 func (d *decoder) checkResolver(r *Resolver, at place) {
@@ -165,7 +165,7 @@ func decodeOperators(d *decoder, o *Options, f *field) {
 // showOperator adds an operator of the file to TrustedOperators. The server reports an
 // invalid token later.
 func (o *Options) showOperator(token string) {
-	defer func() { _ = recover() }() // the library panics over some malformed tokens
+	defer func() { _ = recover() }() // the JWT library panics on some malformed tokens
 	if c, err := jwt.DecodeOperatorClaims(token); err == nil {
 		o.TrustedOperators = append(o.TrustedOperators, c)
 		o.shown = append(o.shown, c.ID)

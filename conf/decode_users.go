@@ -15,8 +15,8 @@ type userEntry struct {
 	nkeyAt               place
 }
 
-// entryPos returns the place that messages about a whole map have: its last field, or the
-// end of an empty one.
+// entryPos returns the position at which errors about a whole map are reported: its last field, or the end of
+// an empty one.
 func entryPos(n *node, t *tree) place {
 	if len(t.Fields) == 0 {
 		return n.End

@@ -31,7 +31,7 @@ const defaultResolverInterval = time.Minute
 // SetDefaults replaces zeros by the defaults.
 func (o *Options) SetDefaults() {
 	if o.JetStream && !o.hasOperators() {
-		o.NoSystemAccount = false // streams serve their API in it
+		o.NoSystemAccount = false // JetStream serves its API in it
 	}
 	def(&o.Host, DefaultHost)
 	def(&o.Port, DefaultPort)

@@ -59,7 +59,7 @@ func Diff(old, next *Options) (*Changes, error) {
 	if err := keepResolver(old, next); err != nil {
 		return nil, err
 	}
-	if old.JetStream != next.JetStream && next.hasOperators() { // accounts would have to be claimed anew
+	if old.JetStream != next.JetStream && next.hasOperators() { // accounts would have to be claimed again
 		return nil, refusal("JetStream", old.JetStream, next.JetStream)
 	}
 	if old.JetStream && next.JetStream {
@@ -73,7 +73,7 @@ func Diff(old, next *Options) (*Changes, error) {
 	return changes(old, next), nil
 }
 
-// refusal returns the error for an option that cannot change, with the reference's text.
+// refusal returns the error for an option that cannot change, with nats-server's text.
 func refusal(name string, old, next any) error {
 	return fmt.Errorf("config reload not supported for %s: old=%v, new=%v", name, old, next)
 }
@@ -142,8 +142,8 @@ func keepLinks(old, next *Options) error {
 	return nil
 }
 
-// keepBlock refuses a change of a block. Its error shows only the fields that differ,
-// unlike the reference's, which shows the whole block with its passwords.
+// keepBlock refuses a change of a block. Its error shows only the fields that differ, unlike nats-server's,
+// which shows the whole block with its passwords.
 func keepBlock(name string, was, is reflect.Value) error {
 	a, b := was.FieldByName(name), is.FieldByName(name)
 	fields := changed(a, b)
@@ -187,7 +187,7 @@ func describeGateways(v reflect.Value) string {
 	return fmt.Sprintf("{Gateways:%v}", list)
 }
 
-// sameGateways reports whether the other clusters are the same but for TLS and credentials.
+// sameGateways reports whether the other clusters are the same except for TLS and credentials.
 func sameGateways(a, b reflect.Value) bool {
 	x, y := a.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts), b.FieldByName("Gateways").Interface().([]*RemoteGatewayOpts)
 	return slices.EqualFunc(x, y, func(x, y *RemoteGatewayOpts) bool {
@@ -195,15 +195,15 @@ func sameGateways(a, b reflect.Value) bool {
 	})
 }
 
-// sameAddress reports whether two URLs are the same but for their credentials.
+// sameAddress reports whether two URLs are the same except for their credentials.
 func sameAddress(a, b *url.URL) bool {
 	x, y := *a, *b
 	x.User, y.User = nil, nil
 	return sameURL(&x, &y)
 }
 
-// keepStore refuses another folder and lower limits while JetStream is on. Limits that
-// are not set are computed at the start; a reload can neither set nor unset them.
+// keepStore refuses another store directory and lower limits while JetStream is on. Limits that are not set
+// are computed at the start; a reload can neither set nor unset them.
 func keepStore(old, next *Options) error {
 	const not = "config reload not supported for "
 	switch {

@@ -61,7 +61,7 @@ const (
 	eachUser  = "it applies to a single user or token only; set it for each user, or in the users' JWTs"
 )
 
-// clientUsers judges the authorization block.
+// clientUsers checks the authorization block.
 func (f *findings) clientUsers(o *Options) {
 	listed := len(o.Users)+len(o.Nkeys) > 0
 	_, inBlock := o.places["authorization.users"]
@@ -86,7 +86,7 @@ func (f *findings) clientUsers(o *Options) {
 	f.warn(o.Authorization != "" && len(o.Users) > 0, "authorization.token", "the list of users takes its place")
 }
 
-// operators judges options that need operators, and those that operators replace.
+// operators checks options that need operators, and those that operators replace.
 func (f *findings) operators(o *Options) {
 	const replaced = "with an operator, clients authenticate by JWTs"
 	trusted := o.hasOperators()
@@ -98,7 +98,7 @@ func (f *findings) operators(o *Options) {
 	f.warn(trusted && len(o.Users)+len(o.Nkeys) > 0, "authorization.users", replaced)
 }
 
-// otherUsers judges the authorization blocks of the other listeners.
+// otherUsers checks the authorization blocks of the other listeners.
 func (f *findings) otherUsers(o *Options) {
 	const shared = "WebSocket clients authenticate as the configured users; remove it, and limit users with allowed_connection_types"
 	w, l := &o.Websocket, &o.LeafNode
@@ -123,12 +123,12 @@ func (f *findings) otherUsers(o *Options) {
 	f.warn(single && len(l.Users) > 0, "leafnodes.authorization.users", "the single user or nkey takes their place")
 }
 
-// clientTLS judges the TLS options of the client listener. Only TLSConfig secures it: a
-// program has to make that from the others.
+// clientTLS checks the TLS options of the client listener. Only TLSConfig secures it: a program has to make
+// that from the others.
 func (f *findings) clientTLS(o *Options) {
 	const remedy = "set TLSConfig, for example with GenTLSConfig"
 	if o.TLSConfig == nil {
-		// Programs written for the reference set these three alone and connect in plain text. [embedded.md]
+		// Programs written for nats-server set these three alone and connect in plain text. [embedded.md]
 		f.warn(o.TLS, "TLS", remedy)
 		f.warn(o.TLSCert != "" || o.TLSKey != "", "TLSCert", remedy)
 		f.refuse(o.TLSCaCert != "", "TLSCaCert", remedy)
@@ -152,7 +152,7 @@ func (f *findings) pins(path string, b *TLS, c *tls.Config) {
 		"TLSConfig has no VerifyConnection that checks them")
 }
 
-// otherTLS judges the tls blocks of the other listeners and of remotes.
+// otherTLS checks the tls blocks of the other listeners and of remotes.
 func (f *findings) otherTLS(o *Options) {
 	for _, l := range []struct {
 		path   string

@@ -47,8 +47,8 @@ func (o *Options) Clone() *Options {
 // the account of two users, stay equal in the copy.
 type cloner map[pointer]reflect.Value
 
-// pointer is a copied pointer; its type tells a struct from its first field, which has the
-// same address.
+// pointer is a copied pointer; its type distinguishes a struct from its first field, which has the same
+// address.
 type pointer struct {
 	typ  reflect.Type
 	addr uintptr

@@ -62,7 +62,7 @@ func kindWithoutQuotes(text string) string {
 	return kindText
 }
 
-// typeName returns the name of a value's type in the reference's messages.
+// typeName returns the name of a value's type in nats-server's messages.
 func typeName(v any) string {
 	switch v.(type) {
 	case *tree:

@@ -36,7 +36,7 @@ type ClusterOpts struct {
 	AuthTimeout    float64
 	TLSConfig      *tls.Config
 	TLSTimeout     float64
-	TLSBlock       *TLS // what TLSConfig has no place for
+	TLSBlock       *TLS // settings that TLSConfig cannot hold
 	Advertise      string
 	NoAdvertise    bool
 	ConnectRetries int
@@ -63,7 +63,7 @@ type GatewayOpts struct {
 	AuthTimeout    float64
 	TLSConfig      *tls.Config
 	TLSTimeout     float64
-	TLSBlock       *TLS // what TLSConfig has no place for
+	TLSBlock       *TLS // settings that TLSConfig cannot hold
 	Advertise      string
 	ConnectRetries int
 	ConnectBackoff bool
@@ -78,7 +78,7 @@ type RemoteGatewayOpts struct {
 	Name       string
 	TLSConfig  *tls.Config
 	TLSTimeout float64
-	TLSBlock   *TLS // what TLSConfig has no place for
+	TLSBlock   *TLS // settings that TLSConfig cannot hold
 	URLs       []*url.URL
 }
 
@@ -93,7 +93,7 @@ type LeafNodeOpts struct {
 	AuthTimeout       float64
 	TLSConfig         *tls.Config
 	TLSTimeout        float64
-	TLSBlock          *TLS // what TLSConfig has no place for
+	TLSBlock          *TLS // settings that TLSConfig cannot hold
 	Advertise         string
 	NoAdvertise       bool
 	Nkey              string
@@ -117,7 +117,7 @@ type RemoteLeafOpts struct {
 	Nkey           string
 	TLSConfig      *tls.Config
 	TLSTimeout     float64
-	TLSBlock       *TLS // what TLSConfig has no place for
+	TLSBlock       *TLS // settings that TLSConfig cannot hold
 	Hub            bool
 	DenyImports    []string
 	DenyExports    []string
@@ -164,7 +164,7 @@ type WebsocketOpts struct {
 	NoTLS            bool
 	TLSConfig        *tls.Config
 	TLSTimeout       float64
-	TLSBlock         *TLS // what TLSConfig has no place for
+	TLSBlock         *TLS // settings that TLSConfig cannot hold
 	Username         string
 	Password         string
 	Token            string
@@ -182,8 +182,8 @@ type WebsocketOpts struct {
 	Compression      bool
 }
 
-// MQTTOpts are the mqtt block. It is read and checked like the reference does, though
-// midge does not support MQTT. [C-9]
+// MQTTOpts are the mqtt block. It is read and checked as nats-server does, though midge does not support MQTT.
+// [C-9]
 type MQTTOpts struct {
 	Host              string
 	Port              int
@@ -194,7 +194,7 @@ type MQTTOpts struct {
 	NoAuthUser        string
 	TLSConfig         *tls.Config
 	TLSTimeout        float64
-	TLSBlock          *TLS // what TLSConfig has no place for
+	TLSBlock          *TLS // settings that TLSConfig cannot hold
 	AckWait           time.Duration
 	APITimeout        time.Duration
 	MaxAckPending     uint16

@@ -111,8 +111,8 @@ func hasCredentials(urls []*url.URL) bool {
 	return slices.ContainsFunc(urls, func(u *url.URL) bool { return u != nil && u.User != nil })
 }
 
-// linkPasswords judges the passwords of routes and gateways. A hash cannot be presented to another
-// server, but hashes alone are an ordinary set-up as long as the URLs have the credentials.
+// linkPasswords checks the passwords of routes and gateways. A hash cannot be presented to another server, but
+// hashes alone are an ordinary set-up as long as the URLs have the credentials.
 func (f *findings) linkPasswords(o *Options) {
 	judge := func(path string, users []LinkUser, inURLs, needed bool) {
 		if len(users) > 1 && slices.ContainsFunc(users, func(u LinkUser) bool { return u.Password == "" }) {

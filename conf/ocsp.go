@@ -30,7 +30,7 @@ type OCSPPeer struct {
 // VerifiesOCSP reports whether a block, which may be nil, has ocsp_peer switched on.
 func (t *TLS) VerifiesOCSP() bool { return t != nil && t.OCSPPeer != nil && t.OCSPPeer.Verify }
 
-// OCSPMode says which of the server's certificates get a staple. [V-10]
+// OCSPMode selects which of the server's certificates get a staple. [V-10]
 type OCSPMode uint8
 
 // The modes of stapling.

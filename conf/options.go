@@ -10,10 +10,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// Options are all settings of a server: from its configuration file, from flags and
-// environment, or from a program that embeds it. Zero means the default, which
-// SetDefaults fills in. Field names are those of the reference's embeddable server,
-// where both have them.
+// Options are all settings of a server: from its configuration file, from flags and environment, or from a
+// program that embeds it. Zero means the default, which SetDefaults fills in. Field names are those of
+// nats-server's Options, where both have them.
 type Options struct {
 	ConfigFile  string    // the file that was loaded, for reloads
 	CheckConfig bool      // only check the file
@@ -168,8 +167,8 @@ type Options struct {
 	// DisableJetStreamBanner has no effect: there is no banner.
 	DisableJetStreamBanner bool
 
-	// Limits of waiting API requests, all and those for information only, and of messages
-	// that wait for one stream, the size in bytes. 0 means the default.
+	// Limits on queued API requests (all of them, and those for information only), and on the messages queued
+	// for one stream (their number, and their size in bytes). 0 means the default.
 	JetStreamRequestQueueLimit, JetStreamInfoQueueLimit int64
 	StreamMaxBufferedMsgs                               int
 	StreamMaxBufferedSize                               int64

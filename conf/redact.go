@@ -22,8 +22,8 @@ func shownUser(n *node) any {
 	return shown(n)
 }
 
-// redactProblems takes what has the form of a secret out of problems, whichever option it was given
-// for: a seed in place of a public key, or a key in place of its file's name. [C-23]
+// redactProblems removes anything that looks like a secret from problems, whichever option it was given for: a
+// seed in place of a public key, or a key in place of its file's name. [C-23]
 func redactProblems(lists ...[]Problem) {
 	for _, list := range lists {
 		for i := range list {

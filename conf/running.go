@@ -12,7 +12,7 @@ type AccountResolver interface {
 
 // RunningAccount changes an account of a running server.
 type RunningAccount interface {
-	// EnableJetStream lets the account store, without limits if they are nil.
+	// EnableJetStream enables JetStream for the account, without limits if they are nil.
 	EnableJetStream(limits *JetStreamLimits) error
 	// Share adds an export or an import, whichever is not nil.
 	Share(e *Export, im *Import) error

@@ -5,6 +5,5 @@ import (
 	"path/filepath"
 )
 
-// DefaultStoreDir returns the folder for streams if no store_dir is configured, the same as the
-// reference's.
+// DefaultStoreDir returns the directory for streams if no store_dir is configured, the same as nats-server's.
 func DefaultStoreDir() string { return filepath.Join(os.TempDir(), "nats") }

@@ -12,8 +12,8 @@ import (
 //     something that it does not get, and nobody gains access by that.
 //   - It gets a note if it only tunes something.
 //
-// This file has the decoders of options whose verdict follows from their own value.
-// effective.go judges those that depend on other options.
+// This file has the decoders of options whose verdict follows from their own value. effective.go checks those
+// that depend on other options.
 
 // The remedies of refused options.
 const (
@@ -66,8 +66,8 @@ func (d *decoder) unused(f *field, why string) {
 	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf("%q has no effect: %s", f.Key, why)})
 }
 
-// decodeFeatureFlags decodes feature_flags. Only the form of acknowledgement subjects can
-// be switched; the other flags change what servers say to each other.
+// decodeFeatureFlags decodes feature_flags. Only the form of acknowledgement subjects can be switched; the
+// other flags change the protocol between servers.
 func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 	o.FeatureFlags = d.flags(f)
 	if t, ok := f.Node.Value.(*tree); ok {

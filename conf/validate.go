@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Validate checks options against each other. A start makes these checks, -t does not.
-// The texts are the reference's. [C-8] [C-22]
+// Validate checks options against each other. A start makes these checks, -t does not. The texts are
+// nats-server's. [C-8] [C-22]
 func (o *Options) Validate() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkMonitoring, o.checkAccounts, o.checkOperators, o.checkNoAuthUsers,
@@ -41,8 +41,8 @@ func (o *Options) checkLimits() error {
 	return nil
 }
 
-// checkMonitoring is CheckMonitoring for files. A program that embeds the server gets the
-// error at the start, as with the reference.
+// checkMonitoring is CheckMonitoring for files. A program that embeds the server gets the error at the start,
+// as with nats-server.
 func (o *Options) checkMonitoring() error {
 	if o.ConfigFile == "" {
 		return nil
@@ -91,7 +91,7 @@ func (o *Options) checkAccounts() error {
 	return ErrNoSystemAccount
 }
 
-// ErrNoSystemAccount refuses a system_account that is none of the accounts.
+// ErrNoSystemAccount is the error for a system_account that names no configured account.
 var ErrNoSystemAccount = errors.New("error resolving system account: account missing")
 
 // checkOperators refuses options that conflict with operators.

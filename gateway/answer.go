@@ -9,9 +9,9 @@ import (
 
 var serviceReply = []byte(protocol.ServiceReplyPrefix)
 
-// ForwardReply moves an answer to a mapped reply one hop: from here to the requester's cluster,
-// from a gateway to the requester's server, and there to the subscribers of the original reply
-// subject. [gateway.md 8.3]
+// ForwardReply moves a response to a mapped reply one hop: from here to the requester's cluster, from a
+// gateway to the requester's server, and there to the subscribers of the original reply subject.
+// [gateway.md 8.3]
 func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	cluster, server, plain := core.SplitGatewayReply(msg.Subject)
 	home := string(cluster) == m.clusterHash
@@ -29,8 +29,8 @@ func (m *Manager) ForwardReply(p *core.Publisher, msg *core.Msg) bool {
 	return m.deliverReply(p, msg, plain)
 }
 
-// sendToOrigin sends an answer to the requester's cluster, regardless of its interest. The answer
-// may have a reply subject itself, as a confirmed acknowledgement does. [G-26] [G-27]
+// sendToOrigin sends a response to the requester's cluster, regardless of its interest. The response may have
+// a reply subject itself, as a confirmed acknowledgement does. [G-26] [G-27]
 func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string) (delivered bool) {
 	for _, c := range *m.outbound.Load() {
 		if c.remote.hash == cluster {
@@ -40,8 +40,8 @@ func (m *Manager) sendToOrigin(p *core.Publisher, msg *core.Msg, cluster string)
 	return false
 }
 
-// deliverReply delivers an answer under the subject that was subscribed to. It names
-// no groups, and a member of each gets it, here or in another cluster. [G-23] [G-30]
+// deliverReply delivers a response under the subject that was subscribed to. It names no groups, and a member
+// of each gets it, here or in another cluster. [G-23] [G-30]
 func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) bool {
 	n := p.PushCopy(msg)
 	if n == nil {

@@ -126,7 +126,7 @@ func (c *Conn) stopTimer() {
 	}
 }
 
-// Regrant does nothing: another server of a gateway has no user.
+// Regrant does nothing: a gateway has no user.
 func (c *Conn) Regrant(*core.Grant) {}
 
 // Closed forgets the connection.

@@ -43,7 +43,7 @@ func (m *Manager) Joined(route *core.Conn) {
 	}
 }
 
-// Gossip takes an INFO that another server of this cluster sent about a gateway.
+// Gossip handles an INFO that another server of this cluster sent about a gateway.
 func (m *Manager) Gossip(info *protocol.Info) {
 	if info.GatewayCmd == cmdGossip {
 		m.HeardOf(info.Gateway, info.GatewayURLs)
@@ -83,7 +83,7 @@ func (m *Manager) learnURLs(r *remote, urls []string, all bool) {
 	m.deps.SendToRoutes(line)
 }
 
-// handleLaterInfo takes an INFO of a registered server. [G-13] [G-38]
+// handleLaterInfo handles an INFO of a registered server. [G-13] [G-38]
 func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	m := c.manager
 	switch {

@@ -140,7 +140,7 @@ func (w *remoteInterest) remove(account, key string) {
 	w.changed(account, link.Interest{Subject: v.subject, Queue: v.queue}, -1)
 }
 
-// end forgets everything: the connection is gone. Publishers may still remember the lists.
+// end forgets everything: the connection is gone. Publishers may still hold cached lists.
 func (w *remoteInterest) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -230,7 +230,7 @@ func (c *Conn) SentAccounts() []string {
 	return slices.Sorted(maps.Keys(c.sent.accounts))
 }
 
-// EachInterest calls f for each thing that another cluster wants.
+// EachInterest calls f for each interest of another cluster.
 func (c *Conn) EachInterest(f func(account, subject, queue string)) {
 	c.interest.mu.RLock()
 	defer c.interest.mu.RUnlock()

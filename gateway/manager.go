@@ -16,10 +16,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Deps are what the manager asks of its server.
+// Deps are what the manager needs from its server.
 type Deps struct {
 	Broker *core.Broker
-	// Info is the server's INFO without what is the gateway's own.
+	// Info is the server's INFO without the gateway's fields.
 	Info func() *protocol.Info
 	// System is the system account, nil without one.
 	System func() *core.Account
@@ -226,7 +226,7 @@ func (m *Manager) ClusterChanged() {
 	}
 }
 
-// info returns the INFO of this server on gateways, whole.
+// info returns this server's complete INFO for gateways.
 func (m *Manager) info() []byte {
 	base := m.deps.Info()
 	i := protocol.Info{

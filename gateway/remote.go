@@ -167,7 +167,7 @@ func (m *Manager) dialRound(r *remote) bool {
 		if err != nil {
 			m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
 		}
-		for _, at := range found { // behind a name there may be many, and the wrong ones too
+		for _, at := range found { // a name may resolve to many addresses, including wrong ones
 			nc, err := m.settings().Network.Dial(at, dialTimeout)
 			if err != nil {
 				m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)

@@ -49,8 +49,8 @@ func appendTarget[S ~string | ~[]byte](dst, subject []byte, sid S, reply []byte)
 	return dst
 }
 
-// AppendErr appends -ERR '<text>' and CRLF to dst. CR, LF and NUL in text become
-// blanks, so that a text made from foreign input stays one line.
+// AppendErr appends -ERR '<text>' and CRLF to dst. CR, LF and NUL in text become blanks, so that a text made
+// from untrusted input stays one line.
 func AppendErr(dst []byte, text string) []byte {
 	dst = append(dst, "-ERR '"...)
 	dst = appendOneLine(dst, text)
@@ -89,7 +89,7 @@ type LinkMsg struct {
 // AppendRouteMsg appends the control line for a message to a route or gateway:
 // RMSG, HMSG if there are headers, LMSG if there is an origin. [route.md 11]
 //
-// The indicator "|" or "+" is written only with a queue group behind it.
+// The indicator "|" or "+" is written only if a queue group follows it.
 func AppendRouteMsg(dst []byte, m *LinkMsg) []byte {
 	hdr := m.HdrText
 	switch {
@@ -112,8 +112,8 @@ func AppendRouteMsg(dst []byte, m *LinkMsg) []byte {
 	return appendLinkTarget(dst, m, hdr)
 }
 
-// AppendLeafMsg appends the control line for a message to a leafnode: LMSG, or
-// HMSG if there are headers. Origin and account stay behind. [leafnode.md 1]
+// AppendLeafMsg appends the control line for a message to a leafnode: LMSG, or HMSG if there are headers.
+// Origin and account are not sent. [leafnode.md 1]
 func AppendLeafMsg(dst []byte, m *LinkMsg) []byte {
 	if len(m.HdrText) > 0 {
 		dst = append(dst, "HMSG "...)

@@ -27,9 +27,8 @@ func lowBytes(w uint64) uint64 {
 	return (w - 0x21*ones) &^ w & tops
 }
 
-// tokenEnd returns the index of the first separator in b at or behind i, or
-// len(b). Other control characters also stop the scan and are stepped over:
-// they may be part of a subject.
+// tokenEnd returns the index of the first separator in b at or after i, or len(b). Other control characters
+// also stop the scan and are stepped over: they may be part of a subject.
 func tokenEnd(b []byte, i int) int {
 	for {
 		for i+8 <= len(b) {

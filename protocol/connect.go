@@ -1,6 +1,6 @@
 package protocol
 
-// Connect is what a client says with CONNECT. [client.md 3]
+// Connect holds the options of a client's CONNECT. [client.md 3]
 type Connect struct {
 	Verbose      bool   `json:"verbose"`
 	Pedantic     bool   `json:"pedantic"`
@@ -27,21 +27,20 @@ type Connect struct {
 	NewAccount bool   `json:"new_account,omitempty"`
 }
 
-// DefaultConnect returns how a client is treated before its CONNECT and where
-// CONNECT is silent. [P-5]
+// DefaultConnect returns the options that apply before a client's CONNECT, and for keys that CONNECT omits.
+// [P-5]
 func DefaultConnect() Connect {
 	return Connect{Verbose: true, Pedantic: true, Echo: true}
 }
 
-// NamesAccount reports whether the client tries to choose its account, which is
-// answered with ErrAuthorization. Null, an empty name and false do not count. [P-7]
+// NamesAccount reports whether the client tries to choose its account, which is refused with ErrAuthorization.
+// Null, an empty name and false do not count. [P-7]
 func (c *Connect) NamesAccount() bool { return c.Account != "" || c.NewAccount }
 
-// ParseConnect reads the argument of a client's CONNECT over what an earlier one
-// said, nil for none: what the later one does not name stays. Keys match in any
-// case, the last one wins, unknown ones are ignored. Invalid JSON, a value of
-// the wrong type and an empty argument are ErrBadArguments. The values of
-// Protocol, NoResponders and the account keys are the caller's to judge. [P-28]
+// ParseConnect reads the argument of a client's CONNECT on top of an earlier one, nil for none: omitted keys
+// keep their values. Keys match in any case, the last one wins, unknown ones are ignored. Invalid JSON, a
+// value of the wrong type and an empty argument are ErrBadArguments. The values of Protocol, NoResponders and
+// the account keys are left for the caller to check. [P-28]
 func ParseConnect(arg []byte, earlier *Connect) (*Connect, error) {
 	c := DefaultConnect()
 	if earlier != nil {
@@ -53,7 +52,7 @@ func ParseConnect(arg []byte, earlier *Connect) (*Connect, error) {
 	return &c, nil
 }
 
-// LinkConnect is what the dialing side of a link says with CONNECT.
+// LinkConnect holds the options of the CONNECT that the dialing side of a link sends.
 // [route.md 3.2, gateway.md 2.2, leafnode.md 2.2]
 type LinkConnect struct {
 	Connect
@@ -86,10 +85,9 @@ type LinkConnect struct {
 	Intents bool `json:"midge_intents,omitempty"`
 }
 
-// ParseLinkConnect reads the argument of CONNECT on a link. It differs from
-// ParseConnect in the keys it knows and in the defaults: a link is never
-// verbose or pedantic unless it says so, and leafnodes do not say. Errors are
-// as there.
+// ParseLinkConnect reads the argument of CONNECT on a link. It differs from ParseConnect in the keys it knows
+// and in the defaults: a link is never verbose or pedantic unless it says so, which leafnodes never do. The
+// errors are the same.
 func ParseLinkConnect(arg []byte) (*LinkConnect, error) {
 	c := LinkConnect{Connect: Connect{Echo: true}}
 	if err := unmarshal(arg, &c); err != nil {

@@ -1,8 +1,8 @@
 package protocol
 
-// Error is a protocol error: what to tell the peer and whether to hang up.
-// The errors without arguments are package variables, so returning one
-// allocates nothing and callers may compare by identity. [client.md 13, P-30]
+// Error is a protocol error: what to send to the peer and whether to close the connection. The errors without
+// arguments are package variables, so returning one allocates nothing and callers may compare by identity.
+// [client.md 13, P-30]
 type Error struct {
 	// Text is sent as -ERR '<Text>'. Empty: nothing is sent.
 	Text string
@@ -22,8 +22,8 @@ func (e *Error) Error() string {
 
 // Errors of the parser.
 var (
-	// ErrUnknownOp is the answer to every byte that cannot continue an
-	// operation, and to a payload that is not followed by CRLF.
+	// ErrUnknownOp is the error for every byte that cannot continue an operation, and to a payload that is not
+	// followed by CRLF.
 	ErrUnknownOp = &Error{Text: "Unknown Protocol Operation", Close: true, Reason: ProtocolViolation}
 	// ErrMaxControlLine is also given while the line is incomplete. [P-2]
 	ErrMaxControlLine = &Error{Text: "maximum control line exceeded", Close: true, Reason: MaxControlLineExceeded}
@@ -40,20 +40,19 @@ var (
 
 // Errors of CONNECT, authentication and limits.
 var (
-	// ErrAuthorization is the answer to every failed authentication; it never
-	// says why. [client.md 10]
+	// ErrAuthorization is the error for every failed authentication; it never says why. [client.md 10]
 	ErrAuthorization = &Error{Text: "Authorization Violation", Close: true, Reason: AuthenticationFailure}
 	// ErrAuthTimeout means that no CONNECT came in time. [P-21]
 	ErrAuthTimeout = &Error{Text: "Authentication Timeout", Close: true, Reason: AuthenticationTimeout}
-	// ErrUserExpired ends a connection whose user JWT has run out.
+	// ErrUserExpired ends a connection whose user JWT has expired.
 	ErrUserExpired = &Error{Text: "User Authentication Expired", Close: true, Reason: AuthenticationExpired}
-	// ErrAccountExpired ends a connection whose account JWT has run out.
+	// ErrAccountExpired ends a connection whose account JWT has expired.
 	ErrAccountExpired = &Error{Text: "Account Authentication Expired", Close: true, Reason: AuthenticationExpired}
 	// ErrRevoked ends a connection whose user has been revoked.
 	ErrRevoked = &Error{Text: "User Authentication Revoked", Close: true, Reason: CredentialsRevoked}
-	// ErrInvalidProtocol is the answer to a protocol outside 0..1. [P-7]
+	// ErrInvalidProtocol is the error for a protocol outside 0..1. [P-7]
 	ErrInvalidProtocol = &Error{Text: "invalid client protocol", Close: true, Reason: BadClientProtocolVersion}
-	// ErrNoRespondersHeaders is the answer to no_responders without headers. [P-7]
+	// ErrNoRespondersHeaders is the error for no_responders without headers. [P-7]
 	ErrNoRespondersHeaders = &Error{Text: "no responders requires headers support", Close: true, Reason: NoRespondersRequiresHeaders}
 	// ErrMaxConnections follows the INFO of a server that is full. [client.md 11]
 	ErrMaxConnections = &Error{Text: "maximum connections exceeded", Close: true, Reason: MaxConnectionsExceeded}
@@ -63,20 +62,19 @@ var (
 	ErrThrottled = &Error{Text: "Connection throttling is active. Please try again later.", Close: true, Reason: MaxConnectionsExceeded}
 	// ErrStale ends a connection that left too many PINGs unanswered. [P-23]
 	ErrStale = &Error{Text: "Stale Connection", Close: true, Reason: StaleConnection}
-	// ErrWrongPortRoute is the answer to a client on the route port.
+	// ErrWrongPortRoute is the error for a client on the route port.
 	ErrWrongPortRoute = &Error{Text: "attempted to connect to route port", Close: true, Reason: WrongPort}
-	// ErrWrongPortGateway is the answer to anyone else on the gateway port.
+	// ErrWrongPortGateway is the error for anyone else on the gateway port.
 	ErrWrongPortGateway = &Error{Text: "attempted to connect to gateway port", Close: true, Reason: WrongPort}
-	// ErrWrongPortLeaf is the answer to a client on the leafnode port.
+	// ErrWrongPortLeaf is the error for a client on the leafnode port.
 	ErrWrongPortLeaf = &Error{Text: "attempted to connect to leaf node port", Close: true, Reason: WrongPort}
 	// ErrMaxSubscriptionsClose ends a client that a changed limit put over it.
 	ErrMaxSubscriptionsClose = &Error{Text: "maximum subscriptions exceeded", Close: true, Reason: MaxSubscriptionsExceeded}
 )
 
-// Errors after which the connection stays.
+// Errors after which the connection stays open.
 var (
-	// ErrInvalidPublishSubject is a remark only: the message is processed all
-	// the same. [P-10]
+	// ErrInvalidPublishSubject is only a warning: the message is processed all the same. [P-10]
 	ErrInvalidPublishSubject = &Error{Text: "Invalid Publish Subject"}
 	// ErrInvalidSubject refuses a subscription. [P-13]
 	ErrInvalidSubject = &Error{Text: "Invalid Subject"}

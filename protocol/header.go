@@ -38,10 +38,9 @@ func HeaderValue(hdr []byte, name string) []byte {
 	return nil
 }
 
-// AppendWithHeader appends the block to dst without any line of that name and
-// with one new line, the last of the block. An empty block becomes a minimal
-// one. Sizes on the control line have to be computed anew from the result.
-// [trace.md 2.4]
+// AppendWithHeader appends the block to dst without any line of that name and with one new line, the last of
+// the block. An empty block becomes a minimal one. Sizes on the control line have to be recomputed from the
+// result. [trace.md 2.4]
 //
 // Existing lines keep their bytes. CR, LF and NUL in value become blanks.
 func AppendWithHeader(dst, hdr []byte, name, value string) []byte {
@@ -51,8 +50,8 @@ func AppendWithHeader(dst, hdr []byte, name, value string) []byte {
 		return append(dst, crlf...)
 	}
 	dst, rest := appendLinesWithout(dst, hdr, name)
-	if !bytes.HasPrefix(rest, []byte(crlf)) { // the block breaks off
-		whole := len(rest) == len(hdr) // of the status line even
+	if !bytes.HasPrefix(rest, []byte(crlf)) { // the block is truncated
+		whole := len(rest) == len(hdr) // even the status line is truncated
 		if len(rest) > 0 && (whole || !isNamed(rest, name)) {
 			dst = append(append(dst, rest...), crlf...)
 		}
@@ -78,10 +77,9 @@ func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 	return AppendWithHeader(dst, hdr, name, value)
 }
 
-// AppendWithIdentity is AppendWithHeader for a header that tells who sent the
-// message. Every line goes that some reader could take for it, with the name in
-// another case or with blanks around it, and every line with a bare CR or LF,
-// which many libraries take for its end. So does a last line that breaks off.
+// AppendWithIdentity is AppendWithHeader for a header that identifies the sender. It removes every line that
+// some reader could mistake for that header: lines with the name in another case or with blanks around it, and
+// lines with a bare CR or LF, which many libraries treat as a line end. It also removes a truncated last line.
 //
 func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	at := nextLine(hdr, 0)
@@ -143,9 +141,8 @@ func AppendWithoutHeader(dst, hdr []byte, name string) []byte {
 	return append(dst, rest...)
 }
 
-// AppendNoResponders appends the header block that answers a request for which
-// there is no interest. Its length is NoRespondersLen; the message has no
-// payload, so that CRLF still has to follow. [P-12]
+// AppendNoResponders appends the header block of the response to a request for which there is no interest. Its
+// length is NoRespondersLen; the message has no payload, so that CRLF still has to follow. [P-12]
 func AppendNoResponders(dst, subject []byte) []byte {
 	dst = append(dst, "NATS/1.0 503\r\nNats-Subject: "...)
 	dst = append(dst, subject...)
@@ -166,10 +163,9 @@ func AppendNoRespondersMsg(dst, subject, sid, reply []byte) []byte {
 	return append(dst, crlf...)
 }
 
-// appendLinesWithout appends the status line and the header lines of other
-// names. rest is what follows them: the empty line that ends the block, and
-// whatever comes behind it; or the beginning of a line without CRLF, if the
-// block breaks off.
+// appendLinesWithout appends the status line and the header lines of other names. rest is what follows them:
+// the empty line that ends the block, and whatever comes after it; or the beginning of a line without CRLF, if
+// the block is truncated.
 func appendLinesWithout(dst, hdr []byte, name string) (_, rest []byte) {
 	at := 0
 	for at < len(hdr) {
@@ -192,8 +188,7 @@ func appendHeader(dst []byte, name, value string) []byte {
 	return append(dst, crlf...)
 }
 
-// nextLine returns the index behind the CRLF that ends the line at i; 0 if it
-// has none.
+// nextLine returns the index after the CRLF that ends the line at i; 0 if it has none.
 func nextLine(b []byte, i int) int {
 	if end := bytes.Index(b[i:], []byte(crlf)); end >= 0 {
 		return i + end + len(crlf)
@@ -213,5 +208,5 @@ func couldBeNamed(line []byte, name string) bool {
 	return bytes.ContainsAny(line, crlf) || bytes.EqualFold(bytes.TrimFunc(key, isTrimmed), []byte(name))
 }
 
-// isTrimmed holds for what readers trim: blanks and control characters.
+// isTrimmed reports whether readers trim a byte: blanks and control characters.
 func isTrimmed(r rune) bool { return r <= ' ' }

@@ -121,8 +121,7 @@ func appendJSON(dst []byte, verb string, v any, end string) []byte {
 	return append(bytes.TrimSuffix(w.line, []byte("\n")), end...)
 }
 
-// lineWriter has an encoder write into the line itself: json.Marshal gives a
-// copy.
+// lineWriter lets an encoder write directly into the line; json.Marshal would return a copy.
 type lineWriter struct{ line []byte }
 
 func (w *lineWriter) Write(text []byte) (int, error) {

@@ -6,9 +6,8 @@ package protocol
 // messages, so that one line with thousands of names does not stay in memory.
 const maxKeptQueues = 256
 
-// prefix returns which arguments come before the subject on this link: the origin
-// cluster, between routes and some gateways, and the account, but on leafnode links and dedicated
-// routes. [route.md 11, leafnode.md 1]
+// prefix returns which arguments come before the subject on this link: the origin cluster, between routes and
+// some gateways, and the account, except on leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
 func (p *Parser) prefix(origin bool) (hasOrigin, hasAccount bool) {
 	if p.Dialect == Leaf {
 		return false, false
@@ -33,8 +32,8 @@ func (p *Parser) scope(origin bool, arg []byte) (rest []byte, ok bool) {
 	return arg, true
 }
 
-// messageArgs reads the control line of a link's message. Behind the subject
-// and without the sizes there is nothing, one reply, or an indicator:
+// messageArgs reads the control line of a link's message. After the subject and without the sizes there is
+// nothing, one reply, or an indicator:
 //
 //	<subject> <sizes>
 //	<subject> <reply> <sizes>
@@ -63,7 +62,7 @@ func (p *Parser) messageArgs(v *verb, arg []byte) error {
 	return p.setSizes(hdr, total)
 }
 
-// clearQueues empties the list and keeps its memory, unless that is much.
+// clearQueues empties the list and keeps its memory, unless it is large.
 func (p *Parser) clearQueues() {
 	if cap(p.Queues) > maxKeptQueues {
 		p.Queues = nil
@@ -123,8 +122,8 @@ func (p *Parser) subscribeArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// unsubscribeArgs reads RS- and LS-: a subject and perhaps a queue. On a route
-// LS- names the origin only if both sides said so.
+// unsubscribeArgs reads RS- and LS-: a subject and perhaps a queue. On a route LS- names the origin only if
+// both sides advertised that.
 func (p *Parser) unsubscribeArgs(v *verb, arg []byte) error {
 	key, arg, ok := p.keyAndScope(v, p.UnsubOrigin, arg)
 	if !ok {

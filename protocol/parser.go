@@ -70,8 +70,8 @@ type Parser struct {
 	// Wire is the header block, the payload and CRLF, contiguous. With
 	// ErrMaxPayload it is what has arrived of the header block.
 	Wire []byte
-	// Rest is a message of Repeat from its sizes on: deliveries of it end in the same
-	// bytes.
+	// Rest is the part of a message that Repeat has read from its sizes on. Deliveries of the message end in
+	// the same bytes.
 	Rest []byte
 	// Max is the count of UNSUB; 0 if absent or not a number.
 	Max int
@@ -79,8 +79,8 @@ type Parser struct {
 	HasMax bool
 	// FromLeaf is set if the verb was LS+, LS- or LMSG.
 	FromLeaf bool
-	// Arg is the JSON text of CONNECT and INFO, or the text of -ERR without
-	// its quotes. With an error it is all that stood behind Verb.
+	// Arg is the JSON text of CONNECT and INFO, or the text of -ERR without its quotes. With an error it is
+	// everything that followed Verb.
 	Arg  []byte
 	Verb string
 	// Account of link operations; nil on leafnode links and dedicated routes.
@@ -167,11 +167,10 @@ func (p *Parser) limit() int {
 // line finds the argument part of the line that starts with v. n is the length
 // of the whole line; 0 means incomplete, or an error.
 //
-// The limit counts from the first byte that is not a blank to the line end,
-// without the CR. Leading blanks are free, but not without end: together with
-// them a line has three times the limit. The reference has no limit on these
-// blanks, nor on the text behind PING, PONG and +OK, because it forgets such
-// bytes as it reads; here they wait in the read buffer. [P-2]
+// The limit counts from the first byte that is not a blank to the line end, without the CR. Leading blanks are
+// free, but not unlimited: together with them a line has three times the limit. nats-server has no limit on
+// these blanks, nor on the text after PING, PONG and +OK, because it forgets such bytes as it reads; here they
+// wait in the read buffer. [P-2]
 func (p *Parser) line(v *verb, buf []byte) (arg []byte, n int, err error) {
 	start := len(v.word)
 	if v.blank {
@@ -255,8 +254,7 @@ func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
 	return v.op, n, nil
 }
 
-// body takes the p.Size bytes behind the control line of n bytes, and the CRLF
-// that must follow them.
+// body takes the p.Size bytes after the control line of n bytes, and the CRLF that must follow them.
 func (p *Parser) body(op Op, buf []byte, n int) (Op, int, error) {
 	end := n + p.Size
 	if len(buf) <= end {

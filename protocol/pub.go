@@ -218,7 +218,7 @@ func (p *Parser) setSizes(hdr, total []byte) error {
 	return nil
 }
 
-// limitsPayload reports whether MaxPayload counts.
+// limitsPayload reports whether MaxPayload applies.
 func (p *Parser) limitsPayload() bool {
 	return p.MaxPayload >= 0 && (p.Dialect == Client || p.Dialect == Leaf)
 }

@@ -50,7 +50,7 @@ const (
 	RouteRemoved
 	// ServerShutdown means that this server stops, or is in lame duck mode.
 	ServerShutdown
-	// AuthenticationExpired means that a JWT has run out.
+	// AuthenticationExpired means that a JWT has expired.
 	AuthenticationExpired
 	// WrongGateway means that the peer is not the gateway that was dialed.
 	WrongGateway

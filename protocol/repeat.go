@@ -2,10 +2,9 @@ package protocol
 
 // Hot path.
 
-// Lead returns how the message that Next has read begins: its control line up to the
-// sizes. Messages that begin alike are read by [Parser.Repeat]. It returns nil if there
-// is a reply, or if more than one blank is around the sizes. It points into the buffer
-// that Next was given.
+// Lead returns the beginning of the message that Next has read: its control line up to the sizes. Messages
+// that begin with the same bytes are read by [Parser.Repeat]. It returns nil if there is a reply, or if more
+// than one blank is around the sizes. It points into the buffer that Next was given.
 func (p *Parser) Lead() []byte {
 	line := p.control
 	end := len(line) - len("\r\n") - len(p.SizeText)
@@ -22,10 +21,9 @@ func (p *Parser) Lead() []byte {
 	return line[:end:end]
 }
 
-// Repeat reads a complete message that begins with lead, which Lead has returned for an
-// earlier one; headers says whether that one had a header block. It sets HdrLen, Size,
-// Wire and Rest, and leaves the other fields as they were. It returns the number of bytes
-// consumed; with 0 Next has to read what is there.
+// Repeat reads a complete message that begins with lead, which Lead has returned for an earlier one; headers
+// says whether that one had a header block. It sets HdrLen, Size, Wire and Rest, and leaves the other fields
+// as they were. It returns the number of bytes consumed; after 0 the caller must use Next instead.
 func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	start := len(lead)
 	if len(buf) < start || string(buf[:start]) != string(lead) {

@@ -6,8 +6,8 @@ import "time"
 // a client sends is replaced by the import. [A-10]
 const RequestInfoHeader = "Nats-Request-Info"
 
-// RequestInfo is the value of that header. An import that does not share its users
-// tells the account and the round trip only.
+// RequestInfo is the value of that header. An import that does not share its users includes the account and
+// the round trip only.
 type RequestInfo struct {
 	Start      time.Time     `json:"start,omitzero"`
 	Host       string        `json:"host,omitempty"`

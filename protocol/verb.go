@@ -13,8 +13,8 @@ type verb struct {
 	sizes int  // numbers at the end of a message's control line
 }
 
-// verbs lists the words of each dialect, frequent ones first. No word is the
-// beginning of another one of its dialect.
+// verbs lists the words of each dialect, frequent ones first. No word is a prefix of another one of its
+// dialect.
 //
 // CONNECT and INFO may be followed by their JSON at once, and what follows
 // PING, PONG and +OK is ignored. [client.md 1]

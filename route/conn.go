@@ -45,13 +45,13 @@ type Conn struct {
 	// dedicatedName is the same, nil for the pool's.
 	dedicatedName []byte
 
-	mode       string     // of compression, as it was agreed on
+	mode       string     // compression mode, as negotiated
 	compressed *link.Conn // nil without compression
 
 	open    atomic.Bool // registered and announced, so it may be used
 	refused atomic.Bool // the other server does not have this account
 
-	lateProbe atomic.Pointer[<-chan struct{}] // the last one that AwaitInterest has given up
+	lateProbe atomic.Pointer[<-chan struct{}] // the last probe on which AwaitInterest timed out
 
 	info      atomic.Pointer[protocol.Info] // the other server's INFO
 	authTimer atomic.Pointer[time.Timer]
@@ -144,7 +144,7 @@ func (c *Conn) Compression() string {
 	return c.mode
 }
 
-// Regrant does nothing: another server of a route has no user.
+// Regrant does nothing: a route has no user.
 func (c *Conn) Regrant(*core.Grant) {}
 
 // Closed takes the connection out of the cluster.

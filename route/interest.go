@@ -88,7 +88,7 @@ func (m *Manager) AwaitInterest(acc *core.Account) {
 	}
 }
 
-// isLate reports whether the other server has yet to answer a probe that was given up.
+// isLate reports whether the other server has not yet responded to a probe that timed out.
 func (c *Conn) isLate() bool {
 	done := c.lateProbe.Load()
 	if done == nil {

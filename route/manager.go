@@ -14,10 +14,10 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Deps are what the manager asks of its server.
+// Deps are what the manager needs from its server.
 type Deps struct {
 	Broker *core.Broker
-	// Info is the server's INFO without what is the cluster's own.
+	// Info is the server's INFO without the cluster's fields.
 	Info func() *protocol.Info
 	// System is the system account, nil without one.
 	System func() *core.Account
@@ -32,9 +32,9 @@ type Deps struct {
 	Known func(account string) bool
 	// ClientURLs are where clients reach this server.
 	ClientURLs func() []string
-	// WebURLs are where WebSocket clients do.
+	// WebURLs are where WebSocket clients reach it.
 	WebURLs func() []string
-	// LeafURLs are where leafnodes do.
+	// LeafURLs are where leafnodes reach it.
 	LeafURLs func() []string
 	// Joined is called with each new route, and Gossip with other servers' INFOs about gateways.
 	// [G-10]

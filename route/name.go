@@ -45,8 +45,8 @@ func (m *Manager) hasOtherName(info *protocol.Info) bool {
 	return other
 }
 
-// detachAllLocked takes all servers out of the cluster and returns their connections,
-// which are the caller's to end.
+// detachAllLocked takes all servers out of the cluster and returns their connections, which the caller must
+// close.
 func (m *Manager) detachAllLocked() []*Conn {
 	var list []*Conn
 	for _, p := range m.peers {

@@ -27,8 +27,8 @@ type Settings struct {
 	TLSTimeout  time.Duration
 	KnownOnly   bool // certificates have to name the host of a route
 	Routes      []*url.URL
-	// PoolSize is the number of connections to each server with a pool, 0 for
-	// servers without one. Accounts have connections of their own.
+	// PoolSize is the number of connections to each server with a pool, 0 for servers without one. Accounts
+	// lists the accounts that have dedicated connections.
 	PoolSize       int
 	Accounts       []string
 	Compression    link.Compression

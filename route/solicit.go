@@ -67,8 +67,8 @@ func (m *Manager) forgetTargetLocked(t *target) {
 	}
 }
 
-// dialPool dials the remaining connections after the first: those of dedicated accounts at once,
-// the pool's one by one as each is answered. [route.md 7.2]
+// dialPool dials the remaining connections after the first: those of dedicated accounts at once, the pool's
+// one by one as each is established. [route.md 7.2]
 func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	pooled, _ := m.settings().pooled(info.RoutePoolSize)
 	if c.url == nil || !pooled || c.dedicated != "" {
@@ -86,7 +86,7 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 	}
 }
 
-// dialNextOfPool dials the next connection of a pool, once for each that is answered.
+// dialNextOfPool dials the next connection of a pool, once for each that is established.
 func (m *Manager) dialNextOfPool(c *Conn) {
 	if c.url == nil || c.dedicated != "" || c.filling || !c.registered {
 		return
@@ -114,7 +114,7 @@ func (t *target) Connect() error {
 	nc, err := m.dial(t)
 	switch {
 	case errors.Is(err, netx.ErrOwn) && t.explicit:
-		m.deps.Broker.Log().Debugf("Route %s: %v", t.url.Host, err) // others may come to be behind that name
+		m.deps.Broker.Log().Debugf("Route %s: %v", t.url.Host, err) // the name may resolve to other servers later
 		return link.ErrNotCounted
 	case err != nil:
 		return err
@@ -144,7 +144,7 @@ func (t *target) NextAttempt(failures int) (pause time.Duration, again bool) {
 		return 0, false
 	}
 	reason, _ := t.last.conn.Closed()
-	// Some connections end only to be made anew, or with another address.
+	// Some connections end only to be made again, or with another address.
 	atOnce := reason == protocol.RouteRemoved || t.last.isThisServer()
 	return t.manager.settings().delay(t.explicit && !atOnce || t.last.unauthorized, failures), true
 }

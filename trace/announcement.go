@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// ParentHeader is the header in which a server that exports its spans announces
-// its own to the servers behind it. Servers that do not export pass it on. [O-15]
+// ParentHeader is the header in which a server that exports its spans announces its own span to the servers
+// downstream. Servers that do not export pass it on. [O-15]
 const ParentHeader = "Midge-Trace-Parent"
 
-// Origin is the position of the server that a client published to. Every other
-// server stands at the hop id under which it received the message.
+// Origin is the position of the server that a client published to. The position of every other server is the
+// hop id under which it received the message.
 const Origin = "0"
 
 // Limits of a hop id that is a position. They are far above what servers issue, so
@@ -41,8 +41,8 @@ func IsPosition(hop string) bool {
 	return digits > 0
 }
 
-// Announcement is the value of a [ParentHeader]: the span of the nearest server
-// before this one that exports, and where that server stands.
+// Announcement is the value of a [ParentHeader]: the span of the nearest server before this one that exports,
+// and that server's position.
 type Announcement struct {
 	SpanContext
 	Position string
@@ -59,8 +59,8 @@ func (a *Announcement) Append(dst []byte) []byte {
 // String returns the value of the header.
 func (a *Announcement) String() string { return string(a.Append(nil)) }
 
-// ParseAnnouncement reads the value of a [ParentHeader]. Whether it belongs to
-// the message is for [Announcement.Leads] to say.
+// ParseAnnouncement reads the value of a [ParentHeader]. [Announcement.Leads] reports whether it belongs to
+// the message.
 func ParseAnnouncement(value string) (a Announcement, ok bool) {
 	// 4bf92f3577b34da6a3ce929d0e0e4736-b7ad6b7169203331-01-1.2
 	const size = 53
@@ -77,9 +77,8 @@ func ParseAnnouncement(value string) (a Announcement, ok bool) {
 	return a, a.Position == Origin || IsPosition(a.Position)
 }
 
-// Leads reports whether the announcement is of a server on the way to the one at
-// a position. One that is not is left over from another message, whose headers
-// an application copied. [O-16]
+// Leads reports whether the announcement comes from a server upstream of a position. Any other is left over
+// from another message, whose headers an application copied. [O-16]
 func (a *Announcement) Leads(position string) bool {
 	if a.Position == Origin || position == Origin {
 		return true
@@ -88,8 +87,8 @@ func (a *Announcement) Leads(position string) bool {
 	return ok && strings.HasPrefix(rest, ".")
 }
 
-// Position returns where the server stands that sent the trace message: [Origin]
-// where the client published, and where no hop id came.
+// Position returns the position of the server that sent the trace message. It is [Origin] if the client
+// published there, or if the message had no hop id.
 func (m *Message) Position() string {
 	if hop := m.Hop(); IsPosition(hop) {
 		return hop

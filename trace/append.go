@@ -83,8 +83,8 @@ func appendHeader(dst []byte, block string) []byte {
 	return append(dst, `]}`...)
 }
 
-// sortPairs sorts by name and keeps the order of equal ones. Most blocks have a
-// few lines, for which the library's sort spends most on being called.
+// sortPairs sorts by name and keeps the order of equal ones. Most blocks have a few lines, where the overhead
+// of the standard library's sort would dominate.
 func sortPairs(list []pair) {
 	if len(list) > 16 {
 		slices.SortStableFunc(list, func(a, b pair) int { return cmp.Compare(a.name, b.name) })

@@ -2,9 +2,8 @@ package trace
 
 import "time"
 
-// Message returns the trace message as [Parse] reads it, without the way through JSON.
-// The server's sequence and time are left out: those are of a message that is published.
-// The recorder is not changed.
+// Message returns the trace message as [Parse] reads it, without going through JSON. The server's sequence and
+// time are left out: only a published message has them. The recorder is not changed.
 func (r *Recorder) Message(s *Server) *Message {
 	m := &Message{
 		Server:  s.Info(),

@@ -11,7 +11,8 @@ import (
 const (
 	// cutReserve is what a cut message keeps free for the counts of what was left out, in bytes.
 	cutReserve = len(`,"omitted_events":2147483647,"omitted_headers":2147483647`)
-	// headerShare is the part of the limit, as a divisor, that other headers than those of tracing get.
+	// headerShare is the fraction of the limit, as a divisor, that headers other than the tracing ones may
+	// use.
 	headerShare = 4
 )
 

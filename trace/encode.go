@@ -58,7 +58,7 @@ func snappy(payload []byte) []byte { return compressed(&snappyWriters, payload) 
 
 func gzipped(payload []byte) []byte { return compressed(&gzipWriters, payload) }
 
-// compressor is a writer that can be used again.
+// compressor is a writer that can be reused.
 type compressor interface {
 	io.WriteCloser
 	Reset(w io.Writer)

@@ -2,9 +2,8 @@ package trace
 
 import "unicode/utf8"
 
-// appendString appends s as a JSON string exactly as encoding/json does with
-// its HTML escapes, which is what receivers of the reference get: < > & and
-// the line separators escaped, invalid UTF-8 as \ufffd. [trace.md 3]
+// appendString appends s as a JSON string exactly as encoding/json does with its HTML escapes, which is what
+// nats-server sends: < > & and the line separators escaped, invalid UTF-8 as \ufffd. [trace.md 3]
 func appendString(dst []byte, s string) []byte {
 	const hex = "0123456789abcdef"
 	dst = append(dst, '"')

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 )
 
-// Export is what a server knows of the spans that it makes of a message itself,
-// decided when the message comes in. [O-6] [O-15]
+// Export describes the spans that a server itself makes of a message. It is decided when the message arrives.
+// [O-6] [O-15]
 type Export struct {
 	// Span is the server's own span, with the flags of the trace.
 	Span SpanContext
@@ -15,7 +15,7 @@ type Export struct {
 	// for a trace that begins here. [O-17]
 	Parent SpanID
 
-	// Position is where this server stands.
+	// Position is this server's position on the message's path.
 	Position string
 
 	// Streams are the spans of the streams that took the message, in the order of
@@ -49,16 +49,16 @@ func fillRandom(b []byte) {
 	}
 }
 
-// Announcement returns what the servers behind this one receive. [O-15]
+// Announcement returns what the servers downstream receive. [O-15]
 func (e *Export) Announcement() string {
 	a := Announcement{SpanContext: e.Span, Position: e.Position}
 	return a.String()
 }
 
-// NewExport returns the spans of a message that is to be exported, false if it has no
-// trace context that is sampled. announced is set if another server has let it in
-// already. fromLink is false for what a client sent, whose announcement and hop mean
-// nothing. With adhoc a message without any context begins a trace. [O-1] [O-5] [O-16]
+// NewExport returns the spans of a message that is to be exported, false if it has no trace context that is
+// sampled. announced is set if another server has admitted it already. fromLink is false for what a client
+// sent, whose announcement and hop mean nothing. With adhoc a message without any context begins a trace.
+// [O-1] [O-5] [O-16]
 func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool) {
 	var c contextChoice
 	var announcement string
@@ -99,7 +99,7 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 // adhocFlags are those of a trace that a server begins: sampled, and a random id.
 const adhocFlags = 3
 
-// SetExport has this server make spans of the message. The recorder keeps e.
+// SetExport makes this server export spans of the message. The recorder keeps e.
 func (r *Recorder) SetExport(e *Export) { r.export = e }
 
 // Export returns what SetExport set, nil if this server makes no spans of the message.

@@ -2,7 +2,7 @@ package trace
 
 import "time"
 
-// LifeType is what became of a stored message.
+// LifeType is the type of an event in the life of a stored message.
 type LifeType string
 
 // The types, as trace messages of streams have them.
@@ -19,7 +19,7 @@ const (
 	LifeSource        LifeType = "source"
 )
 
-// Life is one thing that became of a message after a stream has stored it. [otel.md 10]
+// Life is one event in the life of a message after a stream has stored it. [otel.md 10]
 type Life struct {
 	Type    LifeType
 	Time    time.Time
@@ -28,13 +28,13 @@ type Life struct {
 	Subject string
 	Seq     uint64
 
-	// Consumer and Deliveries, how often by now, are empty where no consumer has a part
-	// in it. Acknowledged is set if the consumer expects an answer.
+	// Consumer and Deliveries, the delivery count so far, are empty if no consumer is involved. Acknowledged
+	// is set if the consumer expects an acknowledgement.
 	Consumer     string
 	Deliveries   uint64
 	Acknowledged bool
 
-	// Stored is when the message was, and Store the span of that. [O-46]
+	// Stored is when the message was stored, and Store is the span of that operation. [O-46]
 	Stored time.Time
 	Store  SpanContext
 }

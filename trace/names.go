@@ -2,9 +2,8 @@ package trace
 
 import "strconv"
 
-// Level is the protocol level from which on a server understands tracing. It
-// is announced as "proto" in the INFO of server links, and as "protocol" in
-// the CONNECT of a leafnode. A missing field is level 0. [T-34]
+// Level is the protocol level from which a server understands tracing. It is announced as "proto" in the INFO
+// of server links, and as "protocol" in the CONNECT of a leafnode. A missing field is level 0. [T-34]
 const Level = 3
 
 // Header names. They match in exact case, only traceparent in any. [T-2]
@@ -20,8 +19,8 @@ const (
 // ContentEncodingHeader is the only header a trace message ever has. [T-35]
 const ContentEncodingHeader = "Content-Encoding"
 
-// RoomHeader with any value asks the streams of midge for more than others tell about a
-// message that is only traced: whether their limits have room for it.
+// RoomHeader, with any value, asks midge's streams to also check whether a trace-only message would fit within
+// their limits. nats-server does not report that.
 const RoomHeader = "Midge-Trace-Room"
 
 // DestDisabled as the value of [DestHeader] switches tracing off for this
@@ -58,7 +57,7 @@ func IsWarning(text string) bool { return text == DeliveredNoSupport || text == 
 // connection may send. [T-22]
 const MaxPayload = "maximum payload exceeded"
 
-// NoLeader is the error of a stream that has the message's subject, and that no server serves.
+// NoLeader is the error of a stream that has the message's subject, but no leader.
 const NoLeader = "stream has no leader"
 
 // PublishDenied returns the ingress error of a message its connection may not
@@ -113,7 +112,7 @@ const (
 	Account
 )
 
-// String returns the kind in words, as a person would say it.
+// String returns the kind as a readable word.
 func (k Kind) String() string {
 	switch k {
 	case Client:

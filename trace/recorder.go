@@ -25,10 +25,9 @@ type Ingress struct {
 	Subject string
 }
 
-// Egress is one attempt to hand the message to one connection. What does not
-// belong to the kind of connection is left out when recorded, so that callers
-// need no tables: Subscription and Queue for links, Hop for clients, Account
-// for routes and gateways and wherever it is the ingress account. [T-26] [T-27]
+// Egress is one attempt to deliver the message to one connection. What does not belong to the kind of
+// connection is left out when recorded, so that callers need no tables: Subscription and Queue for links, Hop
+// for clients, Account for routes and gateways and wherever it is the ingress account. [T-26] [T-27]
 type Egress struct {
 	Kind Kind
 	CID  uint64
@@ -76,8 +75,7 @@ type event struct {
 
 // Recorder collects the events of one message on one server. [T-17]
 //
-// It is not safe for concurrent use, but for Hold, Release and the events that
-// JetStream returns.
+// It is not safe for concurrent use, except for Hold, Release and the events that JetStream returns.
 type Recorder struct {
 	headers Headers
 	ingress Ingress
@@ -119,7 +117,7 @@ func (r *Recorder) Dest() string { return r.headers.Dest }
 // Only reports whether the message must not reach its final recipients.
 func (r *Recorder) Only() bool { return r.headers.Only }
 
-// AsksForRoom reports whether a stream is to say if its limits have room for the message.
+// AsksForRoom reports whether a stream should check that the message fits within its limits.
 func (r *Recorder) AsksForRoom() bool { return r.headers.Room }
 
 // Account returns the ingress account, in which the trace message is to be
@@ -186,7 +184,7 @@ func (r *Recorder) Forwarded(since int, each func(hop string)) {
 	}
 }
 
-// Egress records one attempt to hand the message on. [T-25] [T-26]
+// Egress records one attempt to deliver or forward the message. [T-25] [T-26]
 func (r *Recorder) Egress(e Egress) {
 	if !e.Kind.isLink() {
 		e.Hop = ""
@@ -210,16 +208,16 @@ func (r *Recorder) addEvent(e event) {
 	r.events = append(r.events, e)
 }
 
-// Hold adds a reference for someone who finishes later than the caller, who
-// must hold one itself. Each Hold is answered by one Release. [T-39]
+// Hold adds a reference for someone who finishes later than the caller, who must hold one itself. Each Hold is
+// matched by one Release. [T-39]
 func (r *Recorder) Hold() { r.refs.Add(1) }
 
 // Release drops one reference. It reports whether it was the last one: then the caller
 // publishes the trace message.
 func (r *Recorder) Release() bool { return r.refs.Add(-1) == 0 }
 
-// Free hands the recorder back for reuse, after its trace message was
-// written. Calling Free is optional.
+// Free returns the recorder to the pool for reuse, after its trace message was written. Calling Free is
+// optional.
 func (r *Recorder) Free() {
 	if cap(r.events) > maxPooledEvents {
 		return
@@ -259,8 +257,8 @@ type outcome struct {
 	after time.Duration
 }
 
-// result returns what the stream has decided, with the time of the event: after the
-// ingress, if it has not.
+// result returns the stream's decision and the time of the event. If the stream has not decided yet, the time
+// is that of the ingress.
 func (e *JetStreamEvent) result(after time.Duration) outcome {
 	if o := e.outcome.Load(); o != nil {
 		return *o

@@ -6,11 +6,10 @@ import "sync"
 // lives until its timer, as it does when a trace never comes.
 const maxReturns = 1 << 14
 
-// Returns counts the trace messages that come back through the response
-// mapping of one account crossing, to know when the mapping can go. Every hop
-// id announced, by this server or by a trace that came back, is awaited, but
-// for those of failed egresses: no trace comes from there. Traces may arrive
-// in any order. [T-46] [trace.md 9.2]
+// Returns counts the trace messages that come back through the response mapping of one account crossing, to
+// know when the mapping can be removed. Every hop id announced, by this server or by a trace that came back,
+// is awaited, except for those of failed egresses: no trace comes from there. Traces may arrive in any order.
+// [T-46] [trace.md 9.2]
 //
 // It is safe for concurrent use. What comes back is not trusted: a forged
 // message can at most end the wait early or leave it to the timer.
@@ -43,8 +42,8 @@ func (r *Returns) Expect(hop string) {
 	r.mark(hop, hopAnnounced)
 }
 
-// Seal is called when this server forwards no more copies. It reports whether no answer
-// is awaited, so that the mapping can be removed at once.
+// Seal is called when this server forwards no more copies. It reports whether no trace is awaited, so that the
+// mapping can be removed at once.
 func (r *Returns) Seal() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -52,10 +51,9 @@ func (r *Returns) Seal() bool {
 	return r.complete()
 }
 
-// Returned counts a trace message that came back and reports whether it was the
-// last one awaited. Anything that is no trace message is ignored. A compressed
-// one is none: it would be unpacked where messages of others wait, so that what
-// it stands for is left to the timer, as the reference does. [trace.md 9.2]
+// Returned counts a trace message that came back and reports whether it was the last one awaited. Anything
+// that is not a trace message is ignored. So is a compressed one, because decompressing it would delay the
+// messages of others; the timer then removes the mapping, as in nats-server. [trace.md 9.2]
 func (r *Returns) Returned(body []byte) bool {
 	m, err := Parse(body, "")
 	if err != nil {

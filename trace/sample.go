@@ -2,10 +2,9 @@ package trace
 
 import "bytes"
 
-// SampledTraceparent reports whether the value of a W3C traceparent header
-// asks for tracing: four parts, the last of them two bytes that read as a
-// signed base-16 byte with bit 0 set. As in the reference, the other parts are
-// not looked at, a plus sign is accepted and 80..ff are not. [T-9]
+// SampledTraceparent reports whether the value of a W3C traceparent header asks for tracing: four parts, the
+// last of them two bytes that read as a signed base-16 byte with bit 0 set. As in nats-server, the other parts
+// are not looked at, a plus sign is accepted and 80..ff are not. [T-9]
 func SampledTraceparent(value []byte) bool {
 	if len(value) == 0 {
 		return false
@@ -18,7 +17,7 @@ func SampledTraceparent(value []byte) bool {
 	if len(flags) != 2 {
 		return false
 	}
-	// A sign leaves one digit, and a minus cannot be: it would be a separator.
+	// A sign leaves one digit, and cannot be a minus: it would be a separator.
 	if flags[0] == '+' {
 		return true
 	}
@@ -42,8 +41,8 @@ func hexDigit(c byte) (byte, bool) {
 // this sampling percentage is traced. Zero and below, and 100 and above, mean
 // always, without drawing. draw returns a number from 0 to 99, each as likely.
 //
-// The rate is the true percentage, draw() < sampling. The reference traces one
-// percent more; the specification leaves the choice. [trace.md 2.5] [T-11]
+// The rate is the true percentage, draw() < sampling. nats-server traces one percent more; the specification
+// leaves the choice. [trace.md 2.5] [T-11]
 func Sampled(sampling int, draw func() int) bool {
 	if sampling <= 0 || sampling >= 100 {
 		return true

@@ -33,7 +33,7 @@ type Headers struct {
 	// External. [T-7]
 	Only bool
 
-	// Room is set if streams are asked whether they have room, see [RoomHeader].
+	// Room is set if streams should check that the message fits within their limits; see [RoomHeader].
 	Room bool
 
 	// External is set if only a sampled traceparent asks for tracing: the destination
@@ -44,10 +44,9 @@ type Headers struct {
 	block string
 }
 
-// Wanted reports whether a header block may activate tracing. It is false for
-// nearly every message and then all tracing costs; true is no more than a
-// reason to call [Scan]. The name traceparent is looked for only if external,
-// that is if the account has a trace destination. [T-1] [T-10]
+// Wanted reports whether a header block may activate tracing. It returns false for nearly every message, and
+// is then the only cost of tracing; true only means that [Scan] must be called. The name traceparent is looked
+// for only if external, that is if the account has a trace destination. [T-1] [T-10]
 func Wanted(hdr []byte, external bool) bool {
 	if !external {
 		return mentionsDest(hdr)
@@ -72,7 +71,7 @@ func Wanted(hdr []byte, external bool) bool {
 // isSampledValue reports whether what follows the colon of a traceparent asks for
 // tracing. Most of them do not, and cost no more than this. [O-35]
 func isSampledValue(rest []byte) bool {
-	end := bytes.IndexByte(rest, '\r') // of the line, but for odd ones
+	end := bytes.IndexByte(rest, '\r') // of the line, unless it is malformed
 	if end < 0 {
 		return false
 	}
@@ -126,7 +125,7 @@ func isTraceparent(name []byte) bool {
 	if len(name) != len(TraceparentHeader) {
 		return false
 	}
-	// In two words that overlap, each letter made a small one.
+	// Compare two overlapping words, with each letter folded to lower case.
 	const small = 0x2020202020202020
 	first, last := binary.LittleEndian.Uint64(name), binary.LittleEndian.Uint64(name[len(TraceparentHeader)-8:])
 	return first|small == traceparentFirst && last|small == traceparentLast
@@ -170,8 +169,8 @@ func (p *pairs[T]) next() (name, value T, ok bool) {
 	}
 }
 
-// indexByte returns a loop: names and values are short, and to ask which of the two
-// types it is costs more than it saves.
+// indexByte is a plain loop: names and values are short, and a type switch to call the standard library would
+// cost more than it saves.
 func indexByte[T []byte | string](s T, c byte) int {
 	for i := range len(s) {
 		if s[i] == c {

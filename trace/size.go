@@ -12,7 +12,7 @@ const (
 	minValueBytes = 8  // a value with its key, or a header
 )
 
-// fewEvents is how many events are decoded without making room for them first.
+// fewEvents is how many events are decoded without preallocating the slice.
 const fewEvents = 64
 
 var errTooManyValues = errors.New("more events or values than a server writes")

@@ -17,8 +17,8 @@ func (id TraceID) String() string { return hex.EncodeToString(id[:]) }
 // String returns the id as 16 lower-case hex digits.
 func (id SpanID) String() string { return hex.EncodeToString(id[:]) }
 
-// SpanContext is what a message says of the span it was sent from: the value of
-// a traceparent header. [W3C Trace Context Level 2]
+// SpanContext identifies the span that a message was sent from: the value of a traceparent header.
+// [W3C Trace Context Level 2]
 type SpanContext struct {
 	TraceID TraceID
 	SpanID  SpanID
@@ -28,10 +28,9 @@ type SpanContext struct {
 // Sampled reports whether the publisher records its span.
 func (c SpanContext) Sampled() bool { return c.Flags&1 != 0 }
 
-// ParseTraceparent reads the value of a traceparent header as W3C defines it,
-// which is stricter than what activates tracing, see [SampledTraceparent]:
-// version not ff, lower-case digits, no id of zeros, and nothing behind the flags
-// in version 00. It allocates nothing. [O-14]
+// ParseTraceparent reads the value of a traceparent header as W3C defines it, which is stricter than what
+// activates tracing, see [SampledTraceparent]: version not ff, lower-case digits, no id of zeros, and nothing
+// after the flags in version 00. It allocates nothing. [O-14]
 func ParseTraceparent[T []byte | string](value T) (c SpanContext, ok bool) {
 	// 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
 	const size = 55

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// second is a second as text. All that is traced within it, by whomever, shares
-// it: to format date, time of day and zone anew would be a tenth of a trace.
+// second is one second formatted as text. All traces within that second share it: formatting date, time of day
+// and zone each time would be a tenth of the cost of a trace.
 type second struct {
 	unix int64
 	in   *time.Location
@@ -15,7 +15,7 @@ type second struct {
 	zone string // -07:00, or Z
 }
 
-// The seconds written last, of events and of servers.
+// The seconds that were formatted last: in local time for events, in UTC for server blocks.
 var lastLocal, lastUTC atomic.Pointer[second]
 
 // appendStamp appends a local time as encoding/json does, and its closing quote.
@@ -40,7 +40,7 @@ func appendNanos(dst []byte, nanos int) []byte {
 		return dst
 	}
 	point := len(dst)
-	dst = strconv.AppendInt(dst, int64(1e9+nanos), 10) // the one keeps the zeros
+	dst = strconv.AppendInt(dst, int64(1e9+nanos), 10) // the leading 1 preserves leading zeros
 	dst[point] = '.'
 	for dst[len(dst)-1] == '0' {
 		dst = dst[:len(dst)-1]

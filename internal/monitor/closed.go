@@ -21,7 +21,7 @@ type closedList struct {
 
 func newClosedList() *closedList { return new(closedList) }
 
-// add adds a connection to the list, which holds at most most entries, and drops the oldest if it is full.
+// add adds a connection, and drops the oldest one if the list already has most entries.
 func (l *closedList) add(c *connEntry, reason protocol.CloseReason, most int) {
 	now := time.Now()
 	c.Stop, c.Reason = &now, reason.String()

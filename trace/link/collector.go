@@ -5,8 +5,8 @@
 // may be too old, its trace may be lost, or an account boundary may hide it.
 // What is missing between two traces that did arrive is filled in and marked.
 //
-// Messages come from the network and are not trusted: hop ids that make no
-// tree are set aside, and sizes are bounded.
+// Messages come from the network and are not trusted: messages whose hop ids do not fit into the tree are kept
+// separately, and sizes are bounded.
 package link
 
 import (
@@ -19,7 +19,7 @@ const (
 	// maxDepth bounds a hop id's numbers: no message travels this far.
 	maxDepth = 64
 
-	// maxMessages and maxBytes, of memory, bound what one collector keeps.
+	// maxMessages and maxBytes (of memory) bound what one collector keeps.
 	maxMessages = 1 << 12
 	maxBytes    = 256 << 20
 )
@@ -33,10 +33,9 @@ type Collector struct {
 	bytes    int
 }
 
-// Add takes one trace message, which must not be changed afterwards, and
-// reports whether it has a place in the tree. A second one for the same hop,
-// or one whose hop id is none, has not: it is kept for Unlinked. A message
-// without ingress is ignored.
+// Add takes one trace message, which must not be changed afterwards, and reports whether it has a place in the
+// tree. A second message for the same hop, or one with an invalid hop id, has none and is kept for Unlinked. A
+// message without ingress is ignored.
 func (c *Collector) Add(m *trace.Message) bool {
 	if m == nil || len(m.Events) == 0 || c.Len() >= maxMessages {
 		return false
@@ -95,9 +94,8 @@ func (c *Collector) complete(m *trace.Message, hop string) bool {
 	return true
 }
 
-// leads reports whether an event of the server at hop is an egress that leads
-// to another server. Ids that are not one level below their server are not
-// followed, so that a crafted message cannot make a circle.
+// leads reports whether an event of the server at hop is an egress that leads to another server. Ids that are
+// not one level below their server are not followed, so that a crafted message cannot form a cycle.
 func leads(e *trace.Event, hop string) bool {
 	return e.Type == trace.EgressType && e.Hop != "" && parentHop(e.Hop) == hop && validHop(e.Hop)
 }

@@ -22,8 +22,8 @@ type Node struct {
 	Parent *Node
 	Via    *trace.Event
 
-	// children are keyed by hop id, kids are those that arrived or lead to
-	// one that did, in the order of their ids.
+	// children is keyed by hop id. kids lists the children whose trace arrived, or that lead to one whose
+	// trace did, in the order of their ids.
 	children map[string]*Node
 	kids     []*Node
 }

@@ -69,8 +69,8 @@ func filler(hop string) *Node {
 	return n
 }
 
-// learn takes from a child what it has about the missing server above it: its name, and
-// a time by which the message had been there.
+// learn fills in what a child knows about its missing parent: the parent's name, and the latest time at which
+// the message can have been there.
 func (n *Node) learn(child *Node) {
 	in, from := n.Message.Ingress(), child.Message.Ingress()
 	if n.Message.Server.Name == Unknown && from.Name != "" {
@@ -114,8 +114,8 @@ func (n *Node) connect() {
 	}
 }
 
-// mention adds an egress for each child that the server's trace has none for,
-// in a copy: the message is the caller's.
+// mention adds an egress for each child that has none in the server's trace. It changes a copy, because the
+// message belongs to the caller.
 func (n *Node) mention() {
 	known := make(map[string]bool)
 	for i := range n.Message.Events {

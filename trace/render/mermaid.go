@@ -125,8 +125,8 @@ func caption(name, kind string, cid uint64) string {
 	return label(name)
 }
 
-// label writes text so that Mermaid shows it and does not read it: whatever
-// is not a letter, a number or harmless becomes an entity.
+// label writes text so that Mermaid displays it instead of interpreting it: whatever is not a letter, a number
+// or harmless becomes an entity.
 func label(s string) string {
 	var b strings.Builder
 	for _, r := range s {

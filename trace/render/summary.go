@@ -183,7 +183,7 @@ func since(n *link.Node, e *trace.Event) string {
 	return duration(d)
 }
 
-// duration writes a time with as many digits as anyone reads.
+// duration formats a time with a readable number of digits.
 func duration(d time.Duration) string {
 	if d < 0 {
 		return "Skew " + duration(-max(d, -1<<62))

@@ -44,8 +44,7 @@ var looks = map[trace.Kind]look{
 	trace.Leaf:    {"Leafnode", "lid", "~~>", "leafnodes"},
 }
 
-// lookOf also answers for kinds that do not occur, as a hostile or future
-// server may send any.
+// lookOf also handles kinds that do not occur, as a hostile or future server may send any.
 func lookOf(k trace.Kind) look {
 	if l, ok := looks[k]; ok {
 		return l

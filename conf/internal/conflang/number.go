@@ -5,7 +5,7 @@ import "strings"
 // The forms of words without quotes that are not strings. They are parsed by hand, which
 // is faster than regular expressions: every start reads some.
 
-// digits returns how many digits s begins with.
+// digits returns the number of leading digits in s.
 func digits(s string) int {
 	n := 0
 	for n < len(s) && s[n] >= '0' && s[n] <= '9' {
@@ -57,7 +57,7 @@ func floating(w string) string {
 	return w[:point+1+fraction]
 }
 
-// Numeric reports whether w has only what numbers have: 1.2.3.4 is a string.
+// Numeric reports whether w has only the characters of a number: 1.2.3.4 is a string.
 func Numeric(w string) bool {
 	w = strings.TrimPrefix(w, "-")
 	return w != "" && strings.Trim(w, "0123456789.") == ""

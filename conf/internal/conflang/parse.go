@@ -13,8 +13,8 @@ import (
 // together with its includes, so that neither files that include each other nor
 // variables in variables can exhaust the memory.
 const (
-	maxDepth    = 200       // maps and arrays in each other
-	maxIncludes = 20        // files in each other
+	maxDepth    = 200       // nesting of maps and arrays
+	maxIncludes = 20        // nesting of includes
 	maxFiles    = 10_000    // files in all
 	maxFileSize = 256 << 20 // bytes of one file
 	maxExpanded = 1 << 20   // values that stand for variables
@@ -23,9 +23,8 @@ const (
 // spent counts what one configuration has used of the limits.
 type spent struct{ files, expanded int }
 
-// parser reads one file. Its methods stop at the first error by panicking with
-// a parseError, which parse turns into an error: a recursive descent reads
-// better without a check behind each step.
+// parser reads one file. Its methods stop at the first error by panicking with a parseError, which parse turns
+// into an error: a recursive descent reads better without a check after each step.
 type parser struct {
 	file     string // as named by whoever included it
 	dir      string // includes are relative to it
@@ -98,7 +97,7 @@ func (p *parser) fail(format string, v ...any) {
 	panic(parseError{fmt.Errorf("Parse error on line %d: '%s'", p.line, fmt.Sprintf(format, v...))})
 }
 
-// stop is fail for errors that the reference does not report as parse errors.
+// stop is fail for errors that nats-server does not report as parse errors.
 func (p *parser) stop(format string, v ...any) { panic(parseError{fmt.Errorf(format, v...)}) }
 
 // pos returns the place of the next byte.

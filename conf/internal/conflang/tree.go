@@ -30,10 +30,10 @@ type Node struct {
 	Value  any
 	Quoted bool
 	Pos    Pos
-	End    Pos // behind it
+	End    Pos // just after it
 
 	size  int // values in it, with itself
-	depth int // maps and arrays in each other; 0 for a plain value
+	depth int // nesting of maps and arrays; 0 for a plain value
 }
 
 // add appends fields.
@@ -50,8 +50,8 @@ func (t *Tree) add(fields ...*Field) {
 // Get finds the last field of a name as written, nil if there is none.
 func (t *Tree) Get(key string) *Field { return t.byName[key] }
 
-// At returns the place of an element of a list for messages, as in the reference: for a
-// plain value where it begins, for a map or list where it ends.
+// At returns the place of an element of a list for messages, as in nats-server: for a plain value where it
+// begins, for a map or list where it ends.
 func (n *Node) At() Pos {
 	switch n.Value.(type) {
 	case *Tree, []*Node:
@@ -65,7 +65,7 @@ func (n *Node) At() Pos {
 	return n.Pos
 }
 
-// measure sets how much is in a value, from what is directly in it.
+// measure computes a value's size and depth from those of its direct children.
 func (n *Node) measure() {
 	n.size, n.depth = 1, 0
 	inside := func(e *Node) {

@@ -38,7 +38,7 @@ func (p *parser) value() *Node {
 	return n
 }
 
-// enter counts how deep maps and arrays are in each other.
+// enter tracks the nesting depth of maps and arrays.
 func (p *parser) enter() {
 	if p.depth++; p.depth > maxDepth {
 		p.fail("Maps and arrays are nested more than %d deep", maxDepth)
@@ -146,8 +146,8 @@ func (p *parser) raw() string {
 	return ""
 }
 
-// block reads raw text from behind ( up to a line that begins with ) and has
-// nothing else. The text has all its line ends, as with the reference.
+// block reads raw text from after ( up to a line that begins with ) and has nothing else. The text has all its
+// line ends, as in nats-server.
 func (p *parser) block() string {
 	p.at++
 	begin := p.at
@@ -215,7 +215,7 @@ func (p *parser) bare() any {
 		p.fail("Expected Zulu formatted DateTime, but got '%s'", p.shown(w))
 	}
 	if m := floating(w); m != "" && (m == w || !Numeric(w) && isLetter(w[len(m)])) {
-		p.at = begin + len(m) // what is behind it has no business there
+		p.at = begin + len(m) // the text after it is reported as an error
 		f, err := strconv.ParseFloat(m, 64)
 		if err != nil {
 			p.fail("Float '%s' is out of the range.", p.shown(m))
@@ -266,11 +266,11 @@ func (p *parser) sized(digits, unit string) int64 {
 	return v
 }
 
-// bcryptPrefix begins a hash that is no variable. [C-4]
+// bcryptPrefix begins a hash, and is not a variable. [C-4]
 const bcryptPrefix = "$2a$"
 
-// variable returns the value of a variable: from the maps around it as far as they
-// are read, from the inside out, or from the environment.
+// variable returns the value of a variable. It looks in the part of the enclosing maps that has been read so
+// far, innermost first, and then in the environment.
 func (p *parser) variable() any {
 	line := p.line
 	w := p.word()
@@ -294,8 +294,8 @@ func (p *parser) variable() any {
 	return p.environment(name, text)
 }
 
-// isBcryptStub reports whether a word begins like a bcrypt hash behind its $, and ends before its
-// salt of 22 characters does. It has no secret, and the error quotes it as nats-server does.
+// isBcryptStub reports whether a word begins like a bcrypt hash after its $, and ends before its salt of 22
+// characters does. It has no secret, and the error quotes it as nats-server does.
 func isBcryptStub(word string) bool {
 	const head = len("2b$04$")
 	return len(word) >= head && len(word) <= head+22 && word[0] == '2' && word[2] == '$' && word[5] == '$'

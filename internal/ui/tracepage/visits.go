@@ -72,5 +72,5 @@ func clusterOf(all []visit, v *visit) string {
 // silent reports whether the server got the message but sent no trace.
 func (v *visit) silent() bool { return v.fault == nil && (v.node == nil || v.node.Missing) }
 
-// travel returns how long the message took to get there, and false if the clocks do not tell.
+// travel returns how long the message took to get there, and false if the clocks do not allow that.
 func (v *visit) travel() (time.Duration, bool) { return v.at - v.sent, v.via != nil && v.known }
