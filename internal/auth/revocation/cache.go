@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/internal/logging"
 )
 
 const (
@@ -46,7 +48,7 @@ type cacheSettings struct {
 // are replaced or evicted, since a revocation counts however old it is. [V-3] [V-5]
 type cache struct {
 	// Immutable after construction.
-	log      Logger
+	log      logging.Logger
 	maxBytes int
 
 	// Guarded by fileMu, which is held while the file is read or written.
@@ -61,7 +63,7 @@ type cache struct {
 	dirty    bool // entries differ from the file
 }
 
-func newCache(log Logger) *cache {
+func newCache(log logging.Logger) *cache {
 	return &cache{log: log, maxBytes: maxCacheBytes, entries: make(map[fingerprint]entry)}
 }
 

@@ -13,18 +13,12 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/logging"
 )
-
-// Logger is the part of the server's log that is used here.
-type Logger interface {
-	Noticef(format string, v ...any)
-	Warnf(format string, v ...any)
-	Errorf(format string, v ...any)
-}
 
 // Deps are what a Manager needs of its server. The functions must not block.
 type Deps struct {
-	Log        Logger
+	Log        logging.Logger
 	Goroutines *group.Group
 	// Invalid is called for each certificate in a peer's chains that is not good, Rejected
 	// for each connection that is refused. [V-4]

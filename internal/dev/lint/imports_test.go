@@ -108,7 +108,7 @@ var graph = []layer{
 	{packages: []string{"jetstream"}, may: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
 	{packages: []string{"internal/auth"}, may: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
-	{packages: []string{"internal/auth/revocation"}, may: join(helpers, "conf", "protocol", xcrypto)},
+	{packages: []string{"internal/auth/revocation"}, may: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
 	{packages: []string{"internal/auth/resolver"}, may: join(helpers, nkeys, jwt)},
 	{packages: []string{"internal/auth/..."}, may: join(helpers, "core", "protocol", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
 
