@@ -1,32 +1,11 @@
 package conf
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
-
-// options reads a configuration and fills in the defaults.
-func options(t *testing.T, text string) *Options {
-	t.Helper()
-	o, _, err := Parse(text, "t.conf")
-	if err != nil {
-		t.Fatalf("%s: %v", text, err)
-	}
-	o.SetDefaults()
-	return o
-}
 
 // A reload tells what changes, in the reference's words and order. [C-20]
 func TestReloadLines(t *testing.T) {
@@ -103,34 +82,11 @@ func TestReloadRefusals(t *testing.T) {
 	}
 }
 
-// certificate writes a certificate of its own and its key into a folder.
-func certificate(t *testing.T, dir string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "midge"}, NotAfter: time.Now().Add(time.Hour)}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, block := range map[string]*pem.Block{"cert.pem": {Type: "CERTIFICATE", Bytes: cert}, "key.pem": {Type: "EC PRIVATE KEY", Bytes: secret}} {
-		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // A reload with the same certificates changes no TLS, wherever the block stands;
 // one with others in the same files does. [C-18]
 func TestReloadOfCertificates(t *testing.T) {
 	dir := t.TempDir()
-	certificate(t, dir)
+	writeCertificates(t, dir, "key.pem", "cert.pem")
 	block := fmt.Sprintf("tls {cert_file: %q, key_file: %q, ca_file: %q, timeout: 3}\n", dir+"/cert.pem", dir+"/key.pem", dir+"/cert.pem")
 	text := block + "cluster {name: c, port: 1, " + block + "}\nleafnodes {port: 1, " + block + "}\n"
 	old := options(t, text)
@@ -151,7 +107,7 @@ func TestReloadOfCertificates(t *testing.T) {
 	})) {
 		t.Errorf("TLS switched off: %q", got)
 	}
-	certificate(t, dir)
+	writeCertificates(t, dir, "key.pem", "cert.pem")
 	if got := lines(text); !slices.Equal(got, slices.Concat(always, []string{"Reloaded: cluster", "Reloaded: tls = enabled"})) {
 		t.Errorf("other certificates: %q", got)
 	}

@@ -11,7 +11,7 @@ import (
 // A link keeps of its tls block also what a tls.Config has no place for.
 func TestLinksKeepTheirTLS(t *testing.T) {
 	dir := t.TempDir()
-	certificate(t, dir)
+	writeCertificates(t, dir, "key.pem", "cert.pem")
 	block := fmt.Sprintf("tls {cert_file: %q, key_file: %q, handshake_first: auto}", dir+"/cert.pem", dir+"/key.pem")
 	o := options(t, fmt.Sprintf("leafnodes {port: 1, %s, remotes: [{url: \"nats://a:1\", tls {handshake_first: true, insecure: true}}]}", block))
 	if b := o.LeafNode.TLSBlock; b == nil || !b.HandshakeFirst || b.Fallback != autoFallback || b.CertFile != dir+"/cert.pem" {

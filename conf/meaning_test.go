@@ -132,7 +132,7 @@ accounts { A { default_permissions {sub: e}, users: [ {user: c} ] }, B { users: 
 // A tls block gives a configuration that a listener can use. [C-24]
 func TestTLSBlock(t *testing.T) {
 	dir := t.TempDir()
-	certificate(t, dir)
+	writeCertificates(t, dir, "key.pem", "cert.pem")
 	files := fmt.Sprintf("cert_file: %q, key_file: %q, ca_file: %q", filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "cert.pem"))
 	o := options(t, "tls { "+files+`, verify_and_map: true, timeout: "3s", min_version: "1.3", first: auto, cipher_suites: [TLS_AES_128_GCM_SHA256], curve_preferences: [X25519] }`)
 	c := o.TLSConfig

@@ -53,16 +53,8 @@ func TestOTLPProblems(t *testing.T) {
 
 // A reload may change all of it, and its log shows none of what is secret. [O-13]
 func TestOTLPIsReloadable(t *testing.T) {
-	load := func(text string) *Options {
-		o, _, err := Parse(text, "x.conf")
-		if err != nil {
-			t.Fatal(err)
-		}
-		o.SetDefaults()
-		return o
-	}
-	old := load(`trace { otlp { url: "http://user:hidden@a" } }`)
-	next := load(`trace { otlp { url: "http://b", headers { k: hidden }, accounts: nobody } }`)
+	old := options(t, `trace { otlp { url: "http://user:hidden@a" } }`)
+	next := options(t, `trace { otlp { url: "http://b", headers { k: hidden }, accounts: nobody } }`)
 	changes, err := Diff(old, next)
 	if err != nil {
 		t.Fatal(err)

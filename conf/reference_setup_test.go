@@ -1,11 +1,6 @@
 package conf
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/x509"
-	"encoding/pem"
-	"os"
 	"strings"
 	"testing"
 
@@ -111,7 +106,7 @@ var defaultsElsewhere = map[string]string{
 // provideExampleFiles changes to a directory with the files that the examples name, and sets their variables.
 func provideExampleFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
-	writeCertificates(t)
+	writeCertificates(t, ".", "server.key", "server.pem", "other.pem", "ca.pem")
 	operator, account, user := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
 	public := func(k nkeys.KeyPair) string { return must(k.PublicKey()) }
 	for name, value := range map[string]string{
@@ -125,26 +120,4 @@ func provideExampleFiles(t *testing.T) {
 	} {
 		t.Setenv(name, `"`+value+`"`)
 	}
-}
-
-// writeCertificates writes three certificates for one key.
-func writeCertificates(t *testing.T) {
-	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	write := func(name, kind string, der []byte) {
-		if err := os.WriteFile(name, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("server.key", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key)))
-	for _, name := range []string{"server.pem", "other.pem", "ca.pem"} {
-		template := &x509.Certificate{DNSNames: []string{name}}
-		write(name, "CERTIFICATE", must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)))
-	}
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }

@@ -176,7 +176,7 @@ func checkVerdict(t *testing.T, o option, at surrounding) {
 // reload accepts or refuses that change.
 func checkApplied(t *testing.T, o option, at surrounding) {
 	text := at.with(o.names[0] + ": " + o.example)
-	without, with := complete(t, at.with("")), complete(t, text)
+	without, with := options(t, at.with("")), options(t, text)
 	if len(with.Notes) > 0 {
 		t.Errorf("%s: %v", text, with.Notes)
 	}
@@ -184,7 +184,7 @@ func checkApplied(t *testing.T, o option, at surrounding) {
 		t.Errorf("%s: the example changes nothing", text)
 	}
 	for _, alias := range o.names[1:] {
-		if !alike(with, complete(t, at.with(alias+": "+o.example))) {
+		if !alike(with, options(t, at.with(alias+": "+o.example))) {
 			t.Errorf("%s: %s is no alias", text, alias)
 		}
 	}
@@ -206,7 +206,7 @@ var reloadAccepted = map[string]bool{
 // the default is the value of the constant with which another package fills it in.
 func checkDefault(t *testing.T, id, with, without, value, repository string) {
 	constant, elsewhere := defaultsElsewhere[id]
-	switch same := alike(complete(t, with), complete(t, without)); {
+	switch same := alike(options(t, with), options(t, without)); {
 	case same == elsewhere:
 		t.Errorf("%s: the same as without it: %v, in defaultsElsewhere: %v", with, same, elsewhere)
 	case constant != "":
@@ -249,17 +249,6 @@ func constantValue(t *testing.T, repository, constant string) string {
 	}
 	t.Fatalf("there is no constant %s: correct defaultsElsewhere", constant)
 	return ""
-}
-
-// complete returns the options of a file with their defaults.
-func complete(t *testing.T, text string) *Options {
-	t.Helper()
-	o, _, err := Parse(text, "t.conf")
-	if err != nil {
-		t.Fatalf("%s: %v", text, err)
-	}
-	o.SetDefaults()
-	return o
 }
 
 // alike reports whether two files configure the same. Unlike differ, it looks into accounts.
