@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/base/textfile"
@@ -41,7 +42,7 @@ mistakes, reports them in nats-server's words, and also uses the other flags.`,
 				file = p.getenv("MIDGE_CONFIG")
 			}
 			if file == "" {
-				return withRemedy(errors.New("no configuration file to check"), "name it: midge check -c midge.conf")
+				return remedy.With(errors.New("no configuration file to check"), "name it: midge check -c midge.conf")
 			}
 			return p.check(file)
 		},

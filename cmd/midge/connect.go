@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/spf13/pflag"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
@@ -83,7 +84,7 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 		}
 		keys, err := nkeys.ParseDecoratedUserNKey(text)
 		if err != nil {
-			return nil, withRemedy(fmt.Errorf("nkey file %q: %w", c.nkey, err), "the file holds one line that starts with SU")
+			return nil, remedy.With(fmt.Errorf("nkey file %q: %w", c.nkey, err), "the file holds one line that starts with SU")
 		}
 		public, err := keys.PublicKey()
 		if err != nil {
@@ -108,7 +109,7 @@ func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Optio
 		})
 	}
 	if (c.tlsCert == "") != (c.tlsKey == "") {
-		return nil, withRemedy(errors.New("a client certificate needs its key"), "give both --tlscert and --tlskey")
+		return nil, remedy.With(errors.New("a client certificate needs its key"), "give both --tlscert and --tlskey")
 	}
 	if c.tlsCert != "" {
 		cert, err := textfile.KeyPair(c.tlsCert, c.tlsKey)
@@ -158,17 +159,17 @@ func (c *connectFlags) explain(err error) error {
 	var dial *net.OpError
 	switch {
 	case errors.Is(err, nats.ErrNoServers), errors.As(err, &dial):
-		return withRemedy(failed, "is a server running there? Name another one with --server, such as --server nats://10.0.0.5:4222")
+		return remedy.With(failed, "is a server running there? Name another one with --server, such as --server nats://10.0.0.5:4222")
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
-		return withRemedy(failed, "give the user's credentials: --user and --password, --token, --creds or --nkey")
+		return remedy.With(failed, "give the user's credentials: --user and --password, --token, --creds or --nkey")
 	case errors.Is(err, nats.ErrSecureConnRequired):
-		return withRemedy(failed, "the server requires TLS: add --tls, and --tlscacert FILE if its certificate is signed by your own authority")
+		return remedy.With(failed, "the server requires TLS: add --tls, and --tlscacert FILE if its certificate is signed by your own authority")
 	case errors.Is(err, nats.ErrSecureConnWanted):
-		return withRemedy(failed, "the server has no TLS: leave out --tls")
+		return remedy.With(failed, "the server has no TLS: leave out --tls")
 	case errors.Is(err, os.ErrNotExist):
-		return withRemedy(failed, "check the path of the file")
+		return remedy.With(failed, "check the path of the file")
 	case strings.Contains(err.Error(), "x509:"):
-		return withRemedy(failed, "give the authority that signed the server's certificate: --tlscacert FILE")
+		return remedy.With(failed, "give the authority that signed the server's certificate: --tlscacert FILE")
 	}
 	return failed
 }
@@ -209,7 +210,7 @@ func gather(nc *nats.Conn, subject string, question []byte, first, wait time.Dur
 		case errors.Is(err, nats.ErrTimeout) && limit == wait:
 			return nil
 		case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrTimeout):
-			return withRemedy(fmt.Errorf("no server answers on %q", subject), "is it midge? If so, %s", systemUser)
+			return remedy.With(fmt.Errorf("no server answers on %q", subject), "is it midge? If so, %s", systemUser)
 		case err != nil:
 			return err
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
 // demoFault is a message that does not reach its receiver, because of a rule in
@@ -56,7 +58,7 @@ func faultNames() (names []string) {
 func findFault(name string) (*demoFault, error) {
 	i := slices.IndexFunc(demoFaults, func(f demoFault) bool { return f.name == name })
 	if i < 0 {
-		return nil, withRemedy(fmt.Errorf("the demo has no fault %q", name), "it has %s", strings.Join(faultNames(), ", "))
+		return nil, remedy.With(fmt.Errorf("the demo has no fault %q", name), "it has %s", strings.Join(faultNames(), ", "))
 	}
 	return &demoFaults[i], nil
 }

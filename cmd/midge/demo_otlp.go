@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/server"
@@ -30,7 +31,7 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 		err = errors.New("OTEL_SDK_DISABLED switches the export off")
 	}
 	if err != nil {
-		return nil, withRemedy(err, "--otlp takes the address of a collector, such as http://127.0.0.1:4318")
+		return nil, remedy.With(err, "--otlp takes the address of a collector, such as http://127.0.0.1:4318")
 	}
 	trouble := new(firstWarning)
 	return &demoSpan{
@@ -64,7 +65,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 	}, nil)
 	d.sender.Close(demoTimeout)
 	if d.sender.Count(otlp.Sent) == 0 {
-		return withRemedy(fmt.Errorf("demo: %s", *d.trouble), "is a collector running there? docs/tutorial/otel.md has one in two commands")
+		return remedy.With(fmt.Errorf("demo: %s", *d.trouble), "is a collector running there? docs/tutorial/otel.md has one in two commands")
 	}
 	fmt.Fprintf(p.stdout, "\nThe collector accepted the spans: look for the trace %v\n", d.trace)
 	return nil

@@ -7,24 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/base/redact"
 )
-
-// remedyError is an error with advice.
-type remedyError struct {
-	error
-	remedy string
-}
-
-// Unwrap returns the error without the remedy.
-func (e *remedyError) Unwrap() error {
-	return e.error
-}
-
-// withRemedy adds advice to err: what the user can do about it.
-func withRemedy(err error, format string, args ...any) error {
-	return &remedyError{err, fmt.Sprintf(format, args...)}
-}
 
 // oneArgument checks that a command has a single argument. Its error shows the command's first
 // example.
@@ -33,7 +18,7 @@ func oneArgument(c *cobra.Command, args []string) error {
 		return nil
 	}
 	example, _, _ := strings.Cut(strings.TrimSpace(c.Example), "\n")
-	return withRemedy(fmt.Errorf("%s takes one argument, not %d", c.CommandPath(), len(args)), "for example: %s", example)
+	return remedy.With(fmt.Errorf("%s takes one argument, not %d", c.CommandPath(), len(args)), "for example: %s", example)
 }
 
 // exitError is the exit status of a command that has printed its errors itself.
@@ -69,12 +54,12 @@ func (p *program) fail(err error) int {
 	}
 	fmt.Fprintf(p.stderr, "%s: %s\n", p.name, redact.Text(err.Error()))
 	for err != nil {
-		var r *remedyError
+		var r *remedy.Error
 		if !errors.As(err, &r) {
 			break
 		}
-		fmt.Fprintf(p.stderr, "  %s\n", strings.ReplaceAll(r.remedy, "\n", "\n  "))
-		err = r.error
+		fmt.Fprintf(p.stderr, "  %s\n", strings.ReplaceAll(r.Advice, "\n", "\n  "))
+		err = r.Unwrap()
 	}
 	return status
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 )
@@ -42,10 +43,10 @@ Nothing is published. Exit status 1 if the message would not be delivered.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			f.question.Subject = args[0]
 			if (f.question.User == "") == (f.question.Account == "") {
-				return withRemedy(errors.New("the publisher is missing"), "name a user with --as, or an account with --account")
+				return remedy.With(errors.New("the publisher is missing"), "name a user with --as, or an account with --account")
 			}
 			if f.config != "" && c.Flags().Changed("server") {
-				return withRemedy(errors.New("-c and --server exclude each other"), "leave one of them out")
+				return remedy.With(errors.New("-c and --server exclude each other"), "leave one of them out")
 			}
 			return p.explain(f)
 		},
@@ -93,7 +94,7 @@ func (p *program) explain(f *explainFlags) error {
 func (f *explainFlags) askConfig() (*explain.Answer, error) {
 	o, _, err := conf.Load(f.config)
 	if err != nil {
-		return nil, withRemedy(fmt.Errorf("configuration %q: %w", f.config, err), "midge check -c %s explains every mistake", f.config)
+		return nil, remedy.With(fmt.Errorf("configuration %q: %w", f.config, err), "midge check -c %s explains every mistake", f.config)
 	}
 	o.SetDefaults()
 	return explain.New(o, nil, nil).Ask(f.question)
@@ -115,7 +116,7 @@ func (f *explainFlags) askServer() (*explain.Answer, error) {
 	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+".EXPLAIN", question)
 	switch {
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, context.DeadlineExceeded):
-		return nil, withRemedy(errors.New("the server does not answer"),
+		return nil, remedy.With(errors.New("the server does not answer"),
 			"is it midge? If not, use -c FILE to read a configuration instead. If so, %s", systemUser)
 	case err != nil:
 		return nil, fmt.Errorf("ask the server: %w", err)

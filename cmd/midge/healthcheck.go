@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/spf13/cobra"
 )
@@ -86,7 +87,7 @@ func (h *healthcheck) find(ctx context.Context, p *program) error {
 		}
 	}
 	if err := greeted(ctx, o); err != nil {
-		return withRemedy(fmt.Errorf("unhealthy: %w", err), "is a server running here? Use --url or --server for another place")
+		return remedy.With(fmt.Errorf("unhealthy: %w", err), "is a server running here? Use --url or --server for another place")
 	}
 	fmt.Fprintln(p.stdout, "ok")
 	return nil
@@ -109,7 +110,7 @@ func (h *healthcheck) get(ctx context.Context, out io.Writer) error {
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return withRemedy(fmt.Errorf("unhealthy: %w", err), "is monitoring on? the server needs -m %d or http_port in its configuration", h.port)
+		return remedy.With(fmt.Errorf("unhealthy: %w", err), "is monitoring on? the server needs -m %d or http_port in its configuration", h.port)
 	}
 	defer resp.Body.Close()
 	const bodyLimit = 4096 // a response is one line
@@ -135,7 +136,7 @@ func (h *healthcheck) target() (string, error) {
 	}
 	u, err := url.Parse(s)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return "", withRemedy(fmt.Errorf("invalid url %q", h.url), "it looks like http://127.0.0.1:8222/healthz")
+		return "", remedy.With(fmt.Errorf("invalid url %q", h.url), "it looks like http://127.0.0.1:8222/healthz")
 	}
 	if strings.Trim(u.Path, "/") == "" {
 		u.Path = "/healthz"

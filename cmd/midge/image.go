@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
 // imageFilesVariable is set in the container image. It lists, like PATH, the configuration
@@ -34,7 +36,7 @@ func (p *program) imageArgs(args []string) []string {
 func (p *program) completeFlags(values flagValues) error {
 	bare := len(values) == 0
 	if err := values.addEnvironment(p.getenv); err != nil {
-		return withRemedy(err, "correct or unset the variable")
+		return remedy.With(err, "correct or unset the variable")
 	}
 	files := filepath.SplitList(p.getenv(imageFilesVariable))
 	if len(files) == 0 {
@@ -71,7 +73,7 @@ func mountedFile(files []string) (string, error) {
 	first, _ := os.ReadFile(mounted[0])
 	for _, other := range mounted[1:] {
 		if !hasContent(other, first) {
-			return "", withRemedy(fmt.Errorf("two configurations are mounted, %s and %s", mounted[0], other), "name the one to use with -c")
+			return "", remedy.With(fmt.Errorf("two configurations are mounted, %s and %s", mounted[0], other), "name the one to use with -c")
 		}
 	}
 	return mounted[0], nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/ui/livepage"
@@ -44,30 +45,30 @@ func (t pageTracer) trace(ctx context.Context, q livepage.Question) (*tracepage.
 		f.connect.user, f.connect.token = "", ""
 		options = append(options, nats.UserCredentialBytes([]byte(q.Credentials)))
 	}
-	tracer, err := f.connectTracer(request, options...)
+	tr, err := f.connectTracer(request, options...)
 	if errors.Is(err, nats.ErrAuthorization) || errors.Is(err, nats.ErrAuthExpired) {
 		return nil, livepage.ErrCredentials
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer tracer.nc.Close()
-	why, err := t.explain(tracer.nc, q.Subject)
+	defer tr.Conn().Close()
+	why, err := t.explain(tr.Conn(), q.Subject)
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(append(why.Subjects, q.Subject), func(s string) bool { r := traceRequest{subject: s}; return r.hasEffects() }) {
+	if slices.ContainsFunc(append(why.Subjects, q.Subject), func(s string) bool { r := tracer.Request{Subject: s}; return r.HasEffects() }) {
 		return nil, errHasEffects
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
-	s, err := tracer.trace(ctx)
+	s, err := tr.Trace(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return &tracepage.Report{
-		Root: s.collector.Root(), Subject: q.Subject, Published: s.published, Returned: s.returned,
-		Unlinked: len(s.collector.Unlinked()), Why: why, Framed: true,
+		Root: s.Collector.Root(), Subject: q.Subject, Published: s.Published, Returned: s.Returned,
+		Unlinked: len(s.Collector.Unlinked()), Why: why, Framed: true,
 	}, nil
 }
 

@@ -4,22 +4,23 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/trace/render"
 )
 
 // printTrace prints the path of a message as a tree with the time of each step, and a note
 // if parts are missing.
-func (p *program) printTrace(r traceRequest, s *traced) error {
+func (p *program) printTrace(r tracer.Request, s *tracer.Message) error {
 	how := "traced only, not delivered"
-	if r.deliver {
+	if r.Deliver {
 		how = "to be delivered"
 	}
-	fmt.Fprintf(p.stdout, "Message on %q, %d bytes, %s\n\n", r.subject, len(r.payload), how)
-	err := render.Text(p.stdout, s.collector.Root(), render.Options{Timestamps: true, Unlinked: len(s.collector.Unlinked())})
+	fmt.Fprintf(p.stdout, "Message on %q, %d bytes, %s\n\n", r.Subject, len(r.Payload), how)
+	err := render.Text(p.stdout, s.Collector.Root(), render.Options{Timestamps: true, Unlinked: len(s.Collector.Unlinked())})
 	if err != nil {
 		return fmt.Errorf("write trace: %w", err)
 	}
-	if !s.collector.Complete() {
+	if !s.Collector.Complete() {
 		fmt.Fprint(p.stdout, "\nThe trace is not complete: no response came from the servers marked as missing. They may not know\n"+
 			"this client's subscription yet, or the response was lost. Try a longer --timeout.\n")
 	}
@@ -27,15 +28,15 @@ func (p *program) printTrace(r traceRequest, s *traced) error {
 }
 
 // printTraceMermaid prints the path as a Mermaid diagram.
-func (p *program) printTraceMermaid(_ traceRequest, s *traced) error {
-	if err := render.Mermaid(p.stdout, s.collector.Root()); err != nil {
+func (p *program) printTraceMermaid(_ tracer.Request, s *tracer.Message) error {
+	if err := render.Mermaid(p.stdout, s.Collector.Root()); err != nil {
 		return fmt.Errorf("write trace: %w", err)
 	}
 	return nil
 }
 
 // printTraceJSON prints the trace messages as they came.
-func (p *program) printTraceJSON(r traceRequest, s *traced) error {
+func (p *program) printTraceJSON(r tracer.Request, s *tracer.Message) error {
 	e := json.NewEncoder(p.stdout)
 	e.SetIndent("", "  ")
 	err := e.Encode(struct {
@@ -43,7 +44,7 @@ func (p *program) printTraceJSON(r traceRequest, s *traced) error {
 		Delivered bool              `json:"delivered"`
 		Complete  bool              `json:"complete"`
 		Messages  []json.RawMessage `json:"messages"`
-	}{r.subject, r.deliver, s.collector.Complete(), s.raw})
+	}{r.Subject, r.Deliver, s.Collector.Complete(), s.Raw})
 	if err != nil {
 		return fmt.Errorf("write traces: %w", err)
 	}

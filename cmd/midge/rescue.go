@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -106,7 +107,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 	}
 	if len(stuck) == 0 {
 		if n := countLeaderless(groups); n > 0 {
-			return withRemedy(fmt.Errorf("%s without a leader, but their servers were there a moment ago", count(n, "group")), "try again in five seconds")
+			return remedy.With(fmt.Errorf("%s without a leader, but their servers were there a moment ago", count(n, "group")), "try again in five seconds")
 		}
 		fmt.Fprintln(p.stdout, "Nothing needs to be rescued: everything has a leader.")
 		return nil
@@ -128,7 +129,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 		fmt.Fprintf(p.stdout, "%s: %s leads\n", g, g.left[0].server)
 	}
 	if failed > 0 {
-		return withRemedy(fmt.Errorf("%s of %d could not be rescued", count(failed, "group"), len(stuck)), "run the command again to retry those")
+		return remedy.With(fmt.Errorf("%s of %d could not be rescued", count(failed, "group"), len(stuck)), "run the command again to retry those")
 	}
 	return nil
 }
@@ -172,12 +173,12 @@ func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*s
 		if why := g.weigh(); why == "" {
 			stuck = append(stuck, g)
 		} else if len(streams) > 0 {
-			return nil, withRemedy(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
+			return nil, remedy.With(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
 		}
 	}
 	for _, s := range streams {
 		if !found[s] {
-			return nil, withRemedy(fmt.Errorf("no server that responds has a replica of stream %q", s),
+			return nil, remedy.With(fmt.Errorf("no server that responds has a replica of stream %q", s),
 				"midge js rescue --dry-run, without a name, shows all streams that wait; one with a single replica comes back with its server only")
 		}
 	}
@@ -267,7 +268,7 @@ func (p *program) confirm(yes bool) error {
 	if err != nil {
 		fmt.Fprintln(p.stdout)
 	}
-	return withRemedy(errors.New("nothing was changed"), "type yes, or use --yes in scripts")
+	return remedy.With(errors.New("nothing was changed"), "type yes, or use --yes in scripts")
 }
 
 // rescueGroup makes the most complete replica continue alone, and waits until it leads.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/server"
 	"github.com/spf13/cobra"
 )
@@ -51,7 +52,7 @@ func (p *program) root() *cobra.Command {
 		commandHelp(c, args)
 	})
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return withRemedy(err, "%s --help shows all flags", c.CommandPath())
+		return remedy.With(err, "%s --help shows all flags", c.CommandPath())
 	})
 	root.AddCommand(
 		p.checkCommand(), p.demoCommand(), p.explainCommand(), p.healthcheckCommand(), p.auditCommand(),

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/process"
 )
 
@@ -87,10 +88,10 @@ func (p *program) runWord(word string) int {
 	}
 	err := fmt.Errorf("unrecognized command: %q", word)
 	if isCommand(word) {
-		return p.fail(withRemedy(err, "write the command first: %s %s ...", p.name, word))
+		return p.fail(remedy.With(err, "write the command first: %s %s ...", p.name, word))
 	}
 	if near := nearest(word, commandWords); near != "" {
-		return p.fail(withRemedy(err, "did you mean %q?", near))
+		return p.fail(remedy.With(err, "did you mean %q?", near))
 	}
 	return p.fail(err)
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/cmd/midge/internal/slack"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
@@ -65,7 +66,7 @@ func (p *program) testReload(running *conf.Options, file string, values flagValu
 		return p.failConfig(err)
 	}
 	if _, err := conf.Diff(running, next); err != nil {
-		p.fail(withRemedy(err, "restart the server to apply it"))
+		p.fail(remedy.With(err, "restart the server to apply it"))
 		return needsRestart
 	}
 	fmt.Fprintf(p.stderr, "%s: configuration file %s can be reloaded\n", p.name, file)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -81,7 +82,7 @@ func (p *program) storeOptions(dir string, f *storeFlags) (file.Options, error) 
 	case "aes":
 		o.Cipher = file.AESGCM
 	default:
-		return o, withRemedy(fmt.Errorf("unknown cipher %q", f.cipher), "it is chacha or aes")
+		return o, remedy.With(fmt.Errorf("unknown cipher %q", f.cipher), "it is chacha or aes")
 	}
 	return o, nil
 }
@@ -106,10 +107,10 @@ func (p *program) eachStream(dir string, f *storeFlags, do func(dir string, o fi
 		return nil
 	})
 	if err != nil {
-		return withRemedy(err, "name the store_dir of a server, or a directory in it")
+		return remedy.With(err, "name the store_dir of a server, or a directory in it")
 	}
 	if len(dirs) == 0 {
-		return withRemedy(fmt.Errorf("no streams in %s", dir), "name the store_dir of a server, or a directory in it")
+		return remedy.With(fmt.Errorf("no streams in %s", dir), "name the store_dir of a server, or a directory in it")
 	}
 	bad, locked := 0, false
 	for _, d := range dirs {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/process"
 	"github.com/midge-nats/midge/jetstream"
@@ -68,7 +69,7 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 		}
 	}
 	if _, err := os.Stat(dir); err != nil {
-		return withRemedy(err, "name the store_dir of the nats-server")
+		return remedy.With(err, "name the store_dir of the nats-server")
 	}
 	o, err := p.storeOptions(dir, &flags)
 	if err != nil {
@@ -79,7 +80,7 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, what 
 	list, err := jetstream.Import(what)
 	fmt.Fprint(p.status(), "\r\033[K")
 	if err == nil && len(list) == 0 {
-		return withRemedy(fmt.Errorf("no streams of a nats-server in %s", dir), "name its store_dir: the directory that contains jetstream/")
+		return remedy.With(fmt.Errorf("no streams of a nats-server in %s", dir), "name its store_dir: the directory that contains jetstream/")
 	}
 	for _, name := range missingFrom(list, what.Configs) {
 		err = errors.Join(err, fmt.Errorf("--config has a configuration for stream %q, which does not exist", name))
@@ -104,7 +105,7 @@ func portIsFree(config string, o *conf.Options) error {
 	}
 	l, err := net.Listen("tcp", net.JoinHostPort(o.Host, strconv.Itoa(o.Port)))
 	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, addressInUse) {
-		return withRemedy(fmt.Errorf("a server has port %d, the one for clients in %s", o.Port, config),
+		return remedy.With(fmt.Errorf("a server has port %d, the one for clients in %s", o.Port, config),
 			"stop the nats-server first; if it is another server, use --key instead of --config")
 	}
 	if err != nil {
@@ -198,7 +199,7 @@ func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Op
 	}
 	o, _, err := conf.Load(name)
 	if err != nil {
-		return nil, withRemedy(err, "it is neither a server's configuration nor a stream's as JSON")
+		return nil, remedy.With(err, "it is neither a server's configuration nor a stream's as JSON")
 	}
 	if o.JetStreamKey != "" {
 		f.key, f.previous, f.cipher = o.JetStreamKey, o.JetStreamOldKey, "chacha"

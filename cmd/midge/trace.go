@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
@@ -49,7 +51,7 @@ receives it and no stream stores it, unless --deliver is given.`,
   midge trace orders.new --json | jq '.messages[].server.name'`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 1 || len(args) > 2 {
-				return withRemedy(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
+				return remedy.With(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
 					"quote a payload with spaces: midge trace orders.new '{\"n\": 1}'")
 			}
 			return nil
@@ -83,18 +85,18 @@ func (f *traceFlags) register(flags *pflag.FlagSet, getenv func(string) string) 
 }
 
 // request checks the arguments and makes the message.
-func (f *traceFlags) request(args []string) (traceRequest, error) {
-	r := traceRequest{subject: args[0], reply: f.reply, deliver: f.deliver, compress: !f.json, header: nats.Header{}}
+func (f *traceFlags) request(args []string) (tracer.Request, error) {
+	r := tracer.Request{Subject: args[0], Reply: f.reply, Deliver: f.deliver, Compress: !f.json, Header: nats.Header{}}
 	if len(args) > 1 {
-		r.payload = []byte(args[1])
+		r.Payload = []byte(args[1])
 	}
-	for _, s := range []string{r.subject, r.reply, f.inboxPrefix} {
+	for _, s := range []string{r.Subject, r.Reply, f.inboxPrefix} {
 		if s != "" && !subject.ValidLiteral(s) {
-			return r, withRemedy(fmt.Errorf("%q is not a subject to publish to", s),
+			return r, remedy.With(fmt.Errorf("%q is not a subject to publish to", s),
 				"it needs tokens joined by dots, without spaces and wildcards, such as orders.new")
 		}
 	}
-	if r.subject == "" {
+	if r.Subject == "" {
 		return r, errors.New("the subject is empty")
 	}
 	if f.follow > 0 && !f.deliver {
@@ -103,20 +105,20 @@ func (f *traceFlags) request(args []string) (traceRequest, error) {
 	for _, h := range f.header {
 		key, value, ok := strings.Cut(h, ":")
 		if !ok || key == "" || strings.ContainsAny(h, "\r\n") {
-			return r, withRemedy(fmt.Errorf("header %q is not key:value", h), "such as --header Nats-Msg-Id:42")
+			return r, remedy.With(fmt.Errorf("header %q is not key:value", h), "such as --header Nats-Msg-Id:42")
 		}
 		if strings.HasPrefix(key, "Nats-Trace-") {
-			return r, withRemedy(fmt.Errorf("header %q is set by this command", key), "--deliver chooses whether the message is delivered")
+			return r, remedy.With(fmt.Errorf("header %q is set by this command", key), "--deliver chooses whether the message is delivered")
 		}
-		r.header[key] = append(r.header[key], strings.TrimSpace(value))
+		r.Header[key] = append(r.Header[key], strings.TrimSpace(value))
 	}
 	return r, nil
 }
 
 // connectTracer connects a tracer for a message; the caller closes its connection.
-func (f *traceFlags) connectTracer(r traceRequest, more ...nats.Option) (*tracer, error) {
+func (f *traceFlags) connectTracer(r tracer.Request, more ...nats.Option) (*tracer.Tracer, error) {
 	refused := make(chan error, 8) // more than one message can cause
-	tell := func(err error) {
+	report := func(err error) {
 		select {
 		case refused <- err:
 		default:
@@ -124,20 +126,16 @@ func (f *traceFlags) connectTracer(r traceRequest, more ...nats.Option) (*tracer
 	}
 	nc, err := f.connect.connect("midge trace", f.timeout, append(more,
 		nats.CustomInboxPrefix(f.inboxPrefix),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { tell(err) }),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { report(err) }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
-				tell(fmt.Errorf("connection lost: %w", err))
+				report(fmt.Errorf("connection lost: %w", err))
 			}
 		}))...)
 	if err != nil {
 		return nil, err
 	}
-	if err := canTrace(nc); err != nil {
-		nc.Close()
-		return nil, err
-	}
-	t, err := newTracer(nc, r, refused)
+	t, err := tracer.New(nc, r, refused)
 	if err != nil {
 		nc.Close()
 		return nil, err
@@ -160,8 +158,8 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err != nil {
 		return published, err
 	}
-	defer t.nc.Close()
-	result, err := t.trace(ctx)
+	defer t.Conn().Close()
+	result, err := t.Trace(ctx)
 	if err != nil {
 		return published, err
 	}
@@ -173,18 +171,18 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 		show = p.printTraceMermaid
 	}
 	if err := show(request, result); err != nil {
-		return result.published, err
+		return result.Published, err
 	}
 	why, err := p.finishTrace(f, request, result)
 	if err != nil || f.follow <= 0 {
-		return result.published, err
+		return result.Published, err
 	}
-	return result.published, p.follow(t, result, f, func() error { return f.pages.write(request, result, why) })
+	return result.Published, p.follow(t, result, f, func() error { return f.pages.write(request, result, why) })
 }
 
 // finishTrace prints which rules decided and writes the files, if the flags ask for that. The files are
 // written even if there is no explanation.
-func (p *program) finishTrace(f *traceFlags, r traceRequest, s *traced) (why *explain.Answer, unexplained error) {
+func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, unexplained error) {
 	why, unexplained = f.askWhy(r, s)
 	text := !f.json && !f.mermaid
 	if why != nil && text {
@@ -204,13 +202,13 @@ func (p *program) finishTrace(f *traceFlags, r traceRequest, s *traced) (why *ex
 
 // askWhy returns which rules decide about the message, from the configuration file or server
 // in --explain; nil without that flag.
-func (f *traceFlags) askWhy(r traceRequest, s *traced) (*explain.Answer, error) {
+func (f *traceFlags) askWhy(r tracer.Request, s *tracer.Message) (*explain.Answer, error) {
 	if f.explain == "" {
 		return nil, nil
 	}
-	ask := &explainFlags{timeout: f.timeout, question: explain.Question{Subject: r.subject, User: f.connect.user, Size: int64(len(r.payload))}}
+	ask := &explainFlags{timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.user, Size: int64(len(r.Payload))}}
 	if ask.question.User == "" {
-		ask.question.Account = s.collector.Root().Message.Ingress().Account
+		ask.question.Account = s.Collector.Root().Message.Ingress().Account
 	}
 	if strings.Contains(f.explain, "://") {
 		ask.connect.server = f.explain

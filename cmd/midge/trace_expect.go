@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -45,7 +46,7 @@ traced, so nobody receives it.`,
 func (p *program) expectTrace(f *traceFlags, file string, servers bool) error {
 	topic, recorded, err := readRecording(file)
 	if err != nil {
-		return withRemedy(fmt.Errorf("recorded trace %q: %w", file, err), "record one with midge trace SUBJECT --json >%s", file)
+		return remedy.With(fmt.Errorf("recorded trace %q: %w", file, err), "record one with midge trace SUBJECT --json >%s", file)
 	}
 	request, err := f.request([]string{topic})
 	if err != nil {
@@ -55,14 +56,14 @@ func (p *program) expectTrace(f *traceFlags, file string, servers bool) error {
 	if err != nil {
 		return err
 	}
-	defer t.nc.Close()
+	defer t.Conn().Close()
 	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
 	defer cancel()
-	result, err := t.trace(ctx)
+	result, err := t.Trace(ctx)
 	if err != nil {
 		return err
 	}
-	want, got := landmarks(recorded, servers), landmarks(result.collector.Root(), servers)
+	want, got := landmarks(recorded, servers), landmarks(result.Collector.Root(), servers)
 	gone, added := without(want, got), without(got, want)
 	if len(gone)+len(added) == 0 {
 		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, count(len(want), "step"))

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/otel/exporter"
 	"github.com/midge-nats/midge/internal/otel/otlp"
@@ -72,7 +73,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 		if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok && e.GetFlag().Name == "headers" { // it quotes the value
 			err = errors.New("--headers takes key=value pairs with commas between them")
 		}
-		return withStatus(withRemedy(err, "midge trace export --help shows all flags"), usageStatus)
+		return withStatus(remedy.With(err, "midge trace export --help shows all flags"), usageStatus)
 	})
 	f.connect.register(c.Flags(), p.getenv)
 	f.register(c.Flags())
@@ -107,12 +108,12 @@ func (f *exportFlags) register(flags *pflag.FlagSet) {
 // checkArgs checks the subjects, which are optional with --stream.
 func (f *exportFlags) checkArgs(args []string) error {
 	if len(args) == 0 && f.stream == "" {
-		return withStatus(withRemedy(errors.New("the subject of the trace messages is missing"),
+		return withStatus(remedy.With(errors.New("the subject of the trace messages is missing"),
 			"it is the account's msg_trace, for example: midge trace export trace.app"), usageStatus)
 	}
 	for _, s := range args {
 		if !subject.Valid(s) {
-			return withStatus(withRemedy(fmt.Errorf("%q is not a subject to subscribe to", s), "such as trace.app or trace.>"), usageStatus)
+			return withStatus(remedy.With(fmt.Errorf("%q is not a subject to subscribe to", s), "such as trace.app or trace.>"), usageStatus)
 		}
 	}
 	return nil
@@ -139,7 +140,7 @@ func (f *exportFlags) settings(getenv func(string) string) (s *otlp.Settings, wa
 	}
 	s, warnings, err = otlp.Resolve(o, getenv)
 	if err == nil && s == nil {
-		err = withRemedy(errors.New("OTEL_SDK_DISABLED switches the export off"), "unset it for this command")
+		err = remedy.With(errors.New("OTEL_SDK_DISABLED switches the export off"), "unset it for this command")
 	}
 	return s, warnings, err
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/server"
@@ -60,7 +62,7 @@ func mayReplace(name string) error {
 	begin := make([]byte, first)
 	n, err := io.ReadFull(file, begin)
 	if n > 0 && !bytes.Contains(begin[:n], []byte(tracepage.Mark)) {
-		return withRemedy(fmt.Errorf("%q exists and is no trace", name), "choose another name, or remove the file first")
+		return remedy.With(fmt.Errorf("%q exists and is no trace", name), "choose another name, or remove the file first")
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil
@@ -69,13 +71,13 @@ func mayReplace(name string) error {
 }
 
 // write writes the files. why may be nil.
-func (f *pageFlags) write(r traceRequest, s *traced, why *explain.Answer) error {
+func (f *pageFlags) write(r tracer.Request, s *tracer.Message, why *explain.Answer) error {
 	report := &tracepage.Report{
-		Root: s.collector.Root(), Subject: r.subject, Size: len(r.payload), Delivered: r.deliver, Published: s.published,
-		Returned: s.returned, Unlinked: len(s.collector.Unlinked()), Why: why, Build: server.Build(),
+		Root: s.Collector.Root(), Subject: r.Subject, Size: len(r.Payload), Delivered: r.Deliver, Published: s.Published,
+		Returned: s.Returned, Unlinked: len(s.Collector.Unlinked()), Why: why, Build: server.Build(),
 	}
-	for i := range s.sequels {
-		report.Later = append(report.Later, s.sequels[i].later())
+	for i := range s.Events {
+		report.Later = append(report.Later, pageEvent(&s.Events[i]))
 	}
 	for _, out := range []struct {
 		name  string
@@ -86,7 +88,7 @@ func (f *pageFlags) write(r traceRequest, s *traced, why *explain.Answer) error 
 		}
 		var b bytes.Buffer
 		if err := out.write(&b, report); err != nil {
-			return withRemedy(fmt.Errorf("write %q: %w", out.name, err), "use --json instead")
+			return remedy.With(fmt.Errorf("write %q: %w", out.name, err), "use --json instead")
 		}
 		if err := os.WriteFile(out.name, b.Bytes(), 0o644); err != nil {
 			return err

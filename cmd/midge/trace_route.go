@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -58,15 +59,15 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 		return err
 	case f.count < 1 || f.count > maxRouteCount:
 		return fmt.Errorf("--count %d: it takes 1 to %d messages", f.count, maxRouteCount)
-	case request.hasEffects():
-		return withRemedy(fmt.Errorf("%q is a service of the server, which each message would call", topic), "use midge trace %s, which sends one message", topic)
+	case request.HasEffects():
+		return remedy.With(fmt.Errorf("%q is a service of the server, which each message would call", topic), "use midge trace %s, which sends one message", topic)
 	}
 	t, err := f.connectTracer(request)
 	if err != nil {
 		return err
 	}
-	defer t.nc.Close()
-	list, err := t.repeat(f)
+	defer t.Conn().Close()
+	list, err := t.Repeat(f.count, f.interval, f.timeout)
 	if err != nil {
 		return err
 	}
@@ -75,31 +76,6 @@ func (p *program) traceRoute(f *routeFlags, topic string) error {
 		r.add(s)
 	}
 	return r.print(p.stdout, topic)
-}
-
-// repeat sends the messages, and returns them when all traces have come, or at the timeout
-// after the last message.
-func (t *tracer) repeat(f *routeFlags) ([]*traced, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
-	defer cancel()
-	if _, err := t.trace(ctx); err != nil { // afterwards all servers know the inbox
-		return nil, err
-	}
-	var list []*traced
-	for range f.count {
-		s, err := t.send(false, "")
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, s)
-		if err := t.await(context.Background(), f.interval, func() bool { return false }); err != nil {
-			return nil, err
-		}
-	}
-	complete := func() bool {
-		return !slices.ContainsFunc(list, func(s *traced) bool { return !s.collector.Complete() })
-	}
-	return list, t.await(context.Background(), f.timeout, complete)
 }
 
 // routeServer is a server at one position of the path.
@@ -123,14 +99,14 @@ type routeReport struct {
 func newRouteReport() *routeReport { return &routeReport{groups: make(map[string]share)} }
 
 // add adds the path of a message.
-func (r *routeReport) add(s *traced) {
+func (r *routeReport) add(s *tracer.Message) {
 	r.messages++
-	if root := s.collector.Root(); root != nil {
+	if root := s.Collector.Root(); root != nil {
 		r.visit(&r.first, root, s)
 	}
 }
 
-func (r *routeReport) visit(from *routeServer, n *link.Node, s *traced) {
+func (r *routeReport) visit(from *routeServer, n *link.Node, s *tracer.Message) {
 	name, by := n.Message.Server.Name, n.Message.Ingress().Kind.String()
 	i := slices.IndexFunc(from.next, func(other *routeServer) bool { return other.name == name && other.by == by })
 	if i < 0 {
@@ -139,7 +115,7 @@ func (r *routeReport) visit(from *routeServer, n *link.Node, s *traced) {
 	}
 	here := from.next[i]
 	here.sent++
-	if back, ok := s.returned[n.Hop]; ok && !n.Missing {
+	if back, ok := s.Returned[n.Hop]; ok && !n.Missing {
 		here.trips = append(here.trips, back)
 	}
 	for i := range n.Message.Events {

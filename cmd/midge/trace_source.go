@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/otel/exporter"
 	"github.com/midge-nats/midge/trace"
@@ -106,7 +107,7 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 		AckWait: exportAckWait, MaxAckPending: maxUnsettled, FilterSubjects: subjects,
 	})
 	if err != nil {
-		return withRemedy(fmt.Errorf("read stream %q: %w", stream, err), "--stream names a stream that keeps the subjects where trace messages go")
+		return remedy.With(fmt.Errorf("read stream %q: %w", stream, err), "--stream names a stream that keeps the subjects where trace messages go")
 	}
 	s.unsettled = make(map[jetstream.Msg]bool)
 	reading, err := consumer.Consume(s.addMessage, jetstream.PullMaxMessages(maxUnsettled/4),

@@ -1,0 +1,40 @@
+package tracer
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+)
+
+// StreamEvent is one event in the life of a message after a stream has stored it, such as a
+// delivery. A server with trace { jetstream: lifecycle } sends it to the trace's
+// destination.
+type StreamEvent struct {
+	Server struct{ Name string }
+	JS     struct {
+		Type       string
+		Time       time.Time `json:"ts"`
+		Stream     string
+		Seq        uint64
+		Subject    string
+		Consumer   string
+		Deliveries uint64
+	}
+	Raw []byte `json:"-"` // the event as it was received
+}
+
+// parseStreamEvent reads a message sent to a trace destination, and reports whether it is a
+// stream event rather than a trace.
+func parseStreamEvent(body []byte) (s StreamEvent, ok bool) {
+	s.Raw = body
+	return s, json.Unmarshal(body, &s) == nil && s.JS.Type != ""
+}
+
+// String returns the event as one line of text.
+func (s *StreamEvent) String() string {
+	line := fmt.Sprintf("%s  %-14s  message %d of stream %q on server %q", s.JS.Time.Format("15:04:05.000"), s.JS.Type, s.JS.Seq, s.JS.Stream, s.Server.Name)
+	if s.JS.Consumer != "" {
+		line += fmt.Sprintf(", consumer %q, delivery %d", s.JS.Consumer, s.JS.Deliveries)
+	}
+	return line
+}

@@ -1,0 +1,97 @@
+package tracer
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/server"
+)
+
+// inBubble runs a test with a tracer for the request, and a subscription to the request's subject.
+func inBubble(t *testing.T, r Request, test func(*testing.T, *Tracer, *nats.Subscription)) {
+	synctest.Test(t, func(t *testing.T) {
+		srv, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		srv.Start()
+		defer srv.Shutdown()
+		nc, err := nats.Connect("", nats.InProcessServer(srv))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		sub, err := nc.SubscribeSync(r.Subject)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tr, err := New(nc, r, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		test(t, tr, sub)
+	})
+}
+
+func expectDelivered(t *testing.T, sub *nats.Subscription, want int) {
+	t.Helper()
+	synctest.Wait()
+	if got, _, err := sub.Pending(); err != nil || got != want {
+		t.Errorf("%d messages were delivered, want %d; error %v", got, want, err)
+	}
+}
+
+// Probes reach no subscriber: only the message itself does, and only with Deliver.
+func TestTraceDeliversAtMostOnce(t *testing.T) {
+	for deliver, want := range map[bool]int{false: 0, true: 1} {
+		inBubble(t, Request{Subject: "foo", Deliver: deliver}, func(t *testing.T, tr *Tracer, sub *nats.Subscription) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			m, err := tr.Trace(ctx)
+			if err != nil || !m.Collector.Complete() || len(m.Raw) != 1 {
+				t.Fatalf("deliver %v: got %+v, %v, want one complete trace", deliver, m, err)
+			}
+			expectDelivered(t, sub, want)
+		})
+	}
+}
+
+func TestRepeatTracesEachMessage(t *testing.T) {
+	inBubble(t, Request{Subject: "foo"}, func(t *testing.T, tr *Tracer, sub *nats.Subscription) {
+		list, err := tr.Repeat(3, time.Second, time.Minute)
+		if err != nil || len(list) != 3 {
+			t.Fatalf("got %d messages, %v, want 3", len(list), err)
+		}
+		for i, m := range list {
+			if !m.Collector.Complete() {
+				t.Errorf("the trace of message %d is incomplete", i)
+			}
+		}
+		expectDelivered(t, sub, 0)
+	})
+}
+
+// Anyone may publish to the trace destination: Follow keeps the stream events and ignores the rest.
+func TestFollowCollectsStreamEvents(t *testing.T) {
+	inBubble(t, Request{Subject: "foo", Deliver: true}, func(t *testing.T, tr *Tracer, _ *nats.Subscription) {
+		m, err := tr.Trace(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, body := range []string{"junk", `{}`, `{"js":{"type":"expire","stream":"S","seq":7}}`} {
+			if err := tr.Conn().Publish(m.dest, []byte(body)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := tr.Follow(time.Minute, func() bool { return false }); err != nil {
+			t.Fatal(err)
+		}
+		if len(m.Events) != 1 || m.Events[0].JS.Seq != 7 {
+			t.Errorf("got events %+v, want that of message 7", m.Events)
+		}
+	})
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+)
+
+// pageEvent converts a stream event for the trace page.
+func pageEvent(s *tracer.StreamEvent) tracepage.Later {
+	return tracepage.Later{
+		Time: s.JS.Time, Type: s.JS.Type, Server: s.Server.Name, Stream: s.JS.Stream, Seq: s.JS.Seq, Consumer: s.JS.Consumer, Deliveries: s.JS.Deliveries,
+	}
+}
+
+// follow shows the events of a delivered message in streams as they happen. It also rewrites the
+// files of the trace with each event, so that they are complete if the command is interrupted.
+func (p *program) follow(t *tracer.Tracer, of *tracer.Message, f *traceFlags, write func() error) error {
+	if !f.json {
+		fmt.Fprintf(p.stdout, "\nEvents in streams during the next %v:\n", f.follow)
+	}
+	shown := 0
+	var unwritten error
+	show := func() bool {
+		if shown < len(of.Events) {
+			unwritten = write()
+		}
+		for ; shown < len(of.Events); shown++ {
+			if s := &of.Events[shown]; f.json {
+				fmt.Fprintf(p.stdout, "%s\n", s.Raw)
+			} else {
+				fmt.Fprintln(p.stdout, s)
+			}
+		}
+		return unwritten != nil
+	}
+	if err := t.Follow(f.follow, show); err != nil {
+		return err
+	}
+	if unwritten != nil {
+		return unwritten
+	}
+	if shown == 0 && !f.json {
+		fmt.Fprintln(p.stdout, "none; the stream's server has to be midge with trace { jetstream: lifecycle }")
+	}
+	return nil
+}
+
+// errFollow is the error for --follow without --deliver: no stream stores the message then.
+var errFollow = remedy.With(errors.New("--follow is for a message that is delivered"), "add --deliver")
