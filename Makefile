@@ -1,4 +1,4 @@
-# midge: make demo shows it, make test checks it.
+# make demo shows midge at work, and make test tests it.
 
 GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)

@@ -16,7 +16,7 @@ contents:
   - {src: "${STAGE}/midge", dst: /usr/bin/midge, expand: true}
   - {src: deploy/systemd/midge.service, dst: /usr/lib/systemd/system/midge.service}
   - {src: packaging/midge.conf, dst: /etc/midge/midge.conf, type: config|noreplace}
-  # For keys that only root may read: the unit hands them over.
+  # For keys that only root may read: the unit passes them to the service.
   - {dst: /etc/midge/keys, type: dir, file_info: {mode: 0700}}
   - {src: "${STAGE}/man/*.1.gz", dst: /usr/share/man/man1/, expand: true}
   - {src: "${STAGE}/completion.bash", dst: /usr/share/bash-completion/completions/midge, expand: true}

@@ -1,5 +1,5 @@
 # midge as the broker of your tests. Copy the steps; the server is up in
-# milliseconds, on a free port, and says where in one line of JSON. Without that
+# milliseconds, on a free port, and prints its address in one line of JSON. Without that
 # line, as after a misspelled option, the step fails.
 name: test
 on: [push]

@@ -1,4 +1,4 @@
-# Takes spans by OTLP over HTTP, and hands them on to Tempo.
+# Receives spans by OTLP over HTTP, and forwards them to Tempo.
 receivers:
   otlp:
     protocols:

@@ -1,5 +1,5 @@
-# A server whose traces one can see: midge sends spans to an OpenTelemetry Collector,
-# that to Tempo, and Grafana draws them. Build the image first: make image.
+# A server with a viewer for its traces: midge sends spans to an OpenTelemetry Collector,
+# which forwards them to Tempo, and Grafana draws them. Build the image first: make image.
 services:
   midge:
     image: midge:latest
@@ -21,7 +21,7 @@ services:
 
   grafana:
     image: grafana/grafana:12.1.0
-    environment: # no login: only this machine gets to the port
+    environment: # no login: only this machine can reach the port
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_ANONYMOUS_ORG_ROLE: Editor
     volumes: ["./grafana.yaml:/etc/grafana/provisioning/datasources/tempo.yaml:ro"]

@@ -1,5 +1,5 @@
 server:
-  http_listen_port: 3200 # where Grafana asks
+  http_listen_port: 3200 # for Grafana's queries
 distributor:
   receivers:
     otlp:
