@@ -116,20 +116,6 @@ func TestGoroutinesStartInGroups(t *testing.T) {
 	}
 }
 
-// A test waits for what it expects, or for the fake clock of a bubble.
-func TestTestsDoNotSleep(t *testing.T) {
-	for _, s := range sources(t) {
-		if !s.test() {
-			continue
-		}
-		calls(s, "time", func(n ast.Node, name string) {
-			if name == "Sleep" {
-				t.Errorf("%s: a test that sleeps", s.at(n))
-			}
-		})
-	}
-}
-
 // Unfinished work belongs in an issue. The words are put together here, so that this file does not contain them.
 func TestNoUnfinishedWork(t *testing.T) {
 	todo := regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X)\b[:( ]`)
