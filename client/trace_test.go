@@ -450,7 +450,7 @@ func TestTraceSampling(t *testing.T) {
 		l.trace()
 	}
 	l.traces.idle()
-	// The reference traces one in a hundred more than it should; both will do.
+	// nats-server traces one in a hundred more than it should; both will do.
 	if share := float64(traced) / total; math.Abs(share-.255) > .06 {
 		t.Errorf("%d of %d are traced", traced, total)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A reload tells what changes, in the reference's words and order. [C-20]
+// A reload logs what changes, in nats-server's words and order. [C-20]
 func TestReloadLines(t *testing.T) {
 	always := []string{"authorization users", "accounts"}
 	for _, c := range []struct {

@@ -48,7 +48,7 @@ func TestPinnedCertificates(t *testing.T) {
 	} {
 		server, client := pinnedTo(t, a, ownCert, ownKey, c.listener), pinnedTo(t, a, otherCert, otherKey, c.dialer)
 		client.ServerName = "127.0.0.1"
-		l, err := net.Listen("tcp", "127.0.0.1:0") // a pipe has no room for what both sides write at once
+		l, err := net.Listen("tcp", "127.0.0.1:0") // a pipe has no buffer for what both sides write at once
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func saying(t *testing.T, table [][2]string) {
 	}
 }
 
-// The texts and places of the reference for the top level. [C-5] [C-22]
+// The texts and positions of nats-server for the top level. [C-5] [C-22]
 func TestTopLevelProblems(t *testing.T) {
 	saying(t, [][2]string{
 		{"port: 4222\nfoo: 1\n bar: 2\n", "2:1: unknown field \"foo\"\n3:2: unknown field \"bar\""},

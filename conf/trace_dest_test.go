@@ -22,7 +22,7 @@ func TestTraceDest(t *testing.T) {
 	}
 }
 
-// Invalid trace destinations are refused in the reference's words. [T-12]
+// Invalid trace destinations are refused in nats-server's words. [T-12]
 func TestTraceDestProblems(t *testing.T) {
 	saying(t, [][2]string{
 		{`accounts {A {msg_trace: "foo.*"}}`, `1:13: Trace destination "foo.*" is not valid`},

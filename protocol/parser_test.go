@@ -151,7 +151,7 @@ func TestHeaders(t *testing.T) {
 	expect(t, p, "HPUB a 12 12\r\n", errorName(ErrHeadersNotNegotiated))
 }
 
-// An operation sets its fields anew: nothing of the one before shows through.
+// An operation sets all its fields: nothing is left of the previous one.
 func TestFieldsDoNotLinger(t *testing.T) {
 	expect(t, *clientParser(), "HPUB a r 2 2\r\nhi\r\nPUB a 1\r\nx\r\nPUB\ta 1\r\nx\r\nSUB a q 1\r\nSUB a 2\r\nUNSUB 1 3\r\nUNSUB 1\r\n",
 		`HPUB "a" reply="r" hdr=2/"2" size=2/"2" wire="hi\r\n"`, pubA1x, pubA1x,

@@ -29,8 +29,8 @@ func named(t *testing.T, cluster string, routes ...*server.Server) *server.Serve
 	return s
 }
 
-// A server without a cluster name takes over that of the server it connects to: a
-// configured one, or else the greater.
+// A server without a cluster name adopts that of the server it connects to: a configured one, or else the
+// greater.
 func TestClusterNamesAgree(t *testing.T) {
 	for _, test := range []struct{ about, first, second string }{
 		{"a nameless one dials", "C", ""}, {"a nameless one is dialed", "", "C"}, {"both are nameless", "", ""},

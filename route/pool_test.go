@@ -151,8 +151,8 @@ func TestPoolsOfDifferentSize(t *testing.T) {
 	}
 }
 
-// A place in the pool that does not exist, or an account that has no connection
-// of its own, is refused in the reference's words.
+// A place in the pool that does not exist, or an account that has no connection of its own, is refused in
+// nats-server's words.
 func TestPlacesThatDoNotExist(t *testing.T) {
 	a := pooled(t, "A", conf.ClusterOpts{PinnedAccounts: []string{"GHOST"}})
 	for says, want := range map[string]string{

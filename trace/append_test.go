@@ -120,7 +120,7 @@ func inZone(t *testing.T, offset time.Duration) {
 	t.Cleanup(func() { time.Local = old })
 }
 
-// The message captured from the reference, byte for byte. [trace.md 3] [T-19] [T-21]
+// The message captured from nats-server, byte for byte. [trace.md 3] [T-19] [T-21]
 func TestAppendCapturedMessage(t *testing.T) {
 	inZone(t, -5*time.Hour)
 	now := time.Date(2026, 11, 22, 8, 24, 24, 697400746, time.UTC)

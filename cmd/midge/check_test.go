@@ -74,7 +74,7 @@ func TestCheckFindsItsFile(t *testing.T) {
 	}
 }
 
-// -t says what the reference says, to the letter. [C-6] [C-7]
+// -t prints exactly what nats-server prints. [C-6] [C-7]
 func TestTestConfig(t *testing.T) {
 	for args, want := range map[string]string{
 		"-t":                                 "midge: must specify [-c, --config] option to check configuration file syntax\n",

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
 )
 
-// A nats-server's folder is shown, taken over once, and checked; a stream whose
-// configuration is lost gets that of a file.
+// A nats-server's directory is listed, migrated once, and checked; a stream whose configuration is lost takes
+// it from a file.
 func TestStoreImport(t *testing.T) {
 	files := fstest.MapFS{}
 	block := func(stream string) []byte {

@@ -15,7 +15,7 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// fillStore has a server keep ten messages in a folder, and ends it.
+// fillStore runs a server that stores ten messages in a directory, and stops it.
 func fillStore(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -82,7 +82,7 @@ func TestStoreCheckAndRepair(t *testing.T) {
 	}
 }
 
-// A folder without a store is an error.
+// A directory without a store is an error.
 func TestStoreOfNothing(t *testing.T) {
 	p := newTestProgram(nil)
 	if status := p.run([]string{"store", "check", t.TempDir()}); status != 1 || !strings.Contains(p.errs.String(), "no streams in") {

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// A nats-server that runs is known by the folder that its command line or configuration
-// names, whether it has a file open or not, and in a container too.
+// A nats-server that runs is known by the directory that its command line or configuration names, whether it
+// has a file open or not, and in a container too.
 func TestStoreUsers(t *testing.T) {
 	machine, proc := t.TempDir(), t.TempDir()
 	folder := func(path ...string) string {

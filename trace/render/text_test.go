@@ -90,7 +90,7 @@ func captured(t *testing.T) *link.Node {
 		message("N0", "C", "1", in(2, trace.Route, 15, "N1"), stream(3, "T", "js.9")))
 }
 
-// The sample is rendered as the reference tool does, to the line.
+// The sample is rendered as the nats CLI does, to the line.
 func TestTextOfTheCapturedSample(t *testing.T) {
 	var out bytes.Buffer
 	if err := Text(&out, captured(t), Options{}); err != nil {

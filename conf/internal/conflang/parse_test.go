@@ -50,7 +50,7 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// Syntax errors have the line and the reference's words. [C-1]
+// Syntax errors have the line and nats-server's words. [C-1]
 func TestParseErrors(t *testing.T) {
 	const escapes = `Only the following escape characters are allowed: \xXX, \t, \n, \r, \", \\.`
 	for text, want := range map[string]string{
@@ -156,7 +156,7 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// write puts files into a new folder and returns the path of the first.
+// write puts files into a new directory and returns the path of the first.
 func write(t *testing.T, files ...string) string {
 	t.Helper()
 	dir := t.TempDir()

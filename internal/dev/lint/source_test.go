@@ -32,7 +32,7 @@ func (s source) at(n ast.Node) string {
 	return strings.TrimPrefix(s.fset.Position(n.Pos()).String(), "/")
 }
 
-// root returns the folder of the module.
+// root returns the directory of the module.
 func root(t *testing.T) string {
 	t.Helper()
 	dir, err := filepath.Abs(filepath.Join("..", "..", ".."))
@@ -58,7 +58,7 @@ func textFiles(t *testing.T) []textFile {
 		if err != nil {
 			return err
 		}
-		if d.Name() == ".git" { // a folder, or a file in a second work tree
+		if d.Name() == ".git" { // a directory, or a file in a second work tree
 			if d.IsDir() {
 				return fs.SkipDir
 			}

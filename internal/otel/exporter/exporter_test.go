@@ -155,7 +155,7 @@ func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 		x, log := start(t, c, conf.OTLP{Limit: -1, Queue: 3}, Options{Patient: true})
 		var done sync.WaitGroup
 		settled := make(chan int, 10)
-		for n := range 10 { // more than the queue has room for
+		for n := range 10 { // more than the queue holds
 			m := traceOf(n+1, "01", "")
 			m.Done = func() { settled <- n; done.Done() }
 			done.Add(1)

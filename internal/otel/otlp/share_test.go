@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// However some accounts fill the queue, by number or by size, another finds room. [O-36]
+// However some accounts fill the queue, by number or by size, another finds space. [O-36]
 func TestQueueKeepsRoomForEachAccount(t *testing.T) {
 	for _, name := range []string{"x", strings.Repeat("x", 100_000)} {
 		q, now := queue{maxSpans: 4096}, time.Now()

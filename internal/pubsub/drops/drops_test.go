@@ -86,8 +86,8 @@ func TestExamplesAreFew(t *testing.T) {
 	}
 }
 
-// All accounts share the room: one that loses much takes none of the others', and the oldest
-// examples go when many accounts lose something.
+// All accounts share the examples: one that loses much takes none of the others', and the oldest examples go
+// when many accounts lose something.
 func TestRoomForExamples(t *testing.T) {
 	var e Examples
 	now := time.Unix(1000, 0)
@@ -107,7 +107,7 @@ func TestRoomForExamples(t *testing.T) {
 	}
 }
 
-// Texts of strangers take no more room than stated.
+// Untrusted texts take no more memory than stated.
 func TestTextsAreCut(t *testing.T) {
 	var e Examples
 	long := strings.Repeat("x", 4000)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestTransformVectors has what the reference delivers.
+// TestTransformVectors has what nats-server delivers.
 func TestTransformVectors(t *testing.T) {
 	for _, c := range []struct{ src, dest, subject, want string }{
 		{"m1.*.*", "o1.$2.$1", "m1.x.y", "o1.y.x"},
