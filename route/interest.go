@@ -64,8 +64,8 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, by int32) {
 	}
 }
 
-// interestPatience is how long AwaitInterest waits.
-const interestPatience = time.Second / 2
+// interestTimeout is how long AwaitInterest waits.
+const interestTimeout = time.Second / 2
 
 // AwaitInterest waits until the other servers know this server's interest in an account as it is now.
 // A message in another account, which takes another connection, could overtake it otherwise. A server
@@ -77,7 +77,7 @@ func (m *Manager) AwaitInterest(acc *core.Account) {
 			probes[c] = c.conn.Probe()
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), interestPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), interestTimeout)
 	defer cancel()
 	for c, done := range probes {
 		select {

@@ -62,10 +62,10 @@ func TestSlowServerIsAwaitedOnce(t *testing.T) {
 				t.Errorf("%s: waited %v, want %v", when, got, want)
 			}
 		}
-		expectWait("the server falls silent", interestPatience)
+		expectWait("the server falls silent", interestTimeout)
 		expectWait("it is still silent", 0)
 
-		const delay = interestPatience / 5
+		const delay = interestTimeout / 5
 		answer <- struct{}{}
 		synctest.Wait()
 		time.AfterFunc(delay, func() { answer <- struct{}{} })

@@ -83,7 +83,7 @@ func member(name, cluster, first, more string) demoServer {
 // leafnode below. EAST-1 keeps streams.
 var (
 	demoServers = []demoServer{
-		member("EAST-1", "EAST", "EAST-1", `jetstream { store_dir: "DEMO_FOLDER" }
+		member("EAST-1", "EAST", "EAST-1", `jetstream { store_dir: "DEMO_DIR" }
 			http: "127.0.0.1:-1", ui: true`),
 		member("EAST-2", "EAST", "EAST-1", `leafnodes { listen: "127.0.0.1:-1" }`),
 		member("EAST-3", "EAST", "EAST-1", ""),
@@ -108,16 +108,16 @@ var (
 	demoStream = jetstream.StreamConfig{Name: "INVOICES", Subjects: []string{"bill.*"}, NoAck: true}
 )
 
-// demoFolder is the placeholder for the store directory in a configuration, demoConfig the
+// demoDir is the placeholder for the store directory in a configuration, demoConfig the
 // file name of the configurations in messages.
 const (
-	demoFolder = "DEMO_FOLDER"
+	demoDir    = "DEMO_DIR"
 	demoConfig = "demo.conf"
 )
 
 // demoSystem has the servers and clients of the demo.
 type demoSystem struct {
-	folder  string // holds the streams
+	dir     string // holds the streams
 	otlp    string // url of a collector, empty for none
 	servers map[string]*server.Server
 	order   []*server.Server // as started
@@ -241,11 +241,11 @@ func (c demoClient) String() string {
 // startDemo starts servers and connects clients. With an error it also returns the
 // system so far, which the caller has to stop.
 func startDemo(servers []demoServer, clients []demoClient, otlp string) (*demoSystem, error) {
-	folder, err := os.MkdirTemp("", "midge-demo")
+	dir, err := os.MkdirTemp("", "midge-demo")
 	if err != nil {
 		return nil, err
 	}
-	s := &demoSystem{folder: folder, otlp: otlp, servers: map[string]*server.Server{}}
+	s := &demoSystem{dir: dir, otlp: otlp, servers: map[string]*server.Server{}}
 	for _, d := range servers {
 		if err := s.start(d); err != nil {
 			return s, fmt.Errorf("server %q: %w", d.name, err)
@@ -323,7 +323,7 @@ func (s *demoSystem) addStream(config jetstream.StreamConfig, subjects ...string
 }
 
 func (s *demoSystem) start(d demoServer) error {
-	opts, _, err := conf.Parse(strings.ReplaceAll(d.config(s.servers), demoFolder, s.folder), demoConfig)
+	opts, _, err := conf.Parse(strings.ReplaceAll(d.config(s.servers), demoDir, s.dir), demoConfig)
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)
 	}
@@ -378,7 +378,7 @@ func (s *demoSystem) stop() {
 	for i := len(s.order) - 1; i >= 0; i-- {
 		s.order[i].Shutdown()
 	}
-	if err := os.RemoveAll(s.folder); err != nil {
+	if err := os.RemoveAll(s.dir); err != nil {
 		fmt.Fprintln(os.Stderr, "midge demo:", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // A page asks as a user where messages would go: it may no more than the user, learns which rule
 // decides, and has nothing done.
 func TestPageTracesAsUser(t *testing.T) {
-	s := &demoSystem{folder: t.TempDir(), servers: make(map[string]*server.Server)}
+	s := &demoSystem{dir: t.TempDir(), servers: make(map[string]*server.Server)}
 	t.Cleanup(s.stop)
 	accounts := strings.Replace(demoAccounts, `"orders.new": "orders.v2.new"`, `"orders.new": "orders.v2.new", "ask": "$JS.API.INFO"`, 1)
 	if err := s.start(demoServer{"one", func(map[string]*server.Server) string { return accounts }}); err != nil {

@@ -69,8 +69,8 @@ This needs a user of the system account.`,
 	return c
 }
 
-// copyLeft is a surviving replica: its server has responded.
-type copyLeft struct {
+// survivor is a surviving replica: its server has responded.
+type survivor struct {
 	server, id string
 	*api.RaftGroup
 }
@@ -78,7 +78,7 @@ type copyLeft struct {
 // stuckGroup is a Raft group, with the servers that did and did not respond.
 type stuckGroup struct {
 	account, name string
-	left          []copyLeft // the most complete one is first
+	left          []survivor // the most complete one is first
 	missing       []string
 	since         time.Duration // since a missing server was last heard from
 }
@@ -152,7 +152,7 @@ func (f *rescueFlags) copies(nc *nats.Conn) ([]*stuckGroup, error) {
 				if groups[k] == nil {
 					groups[k] = &stuckGroup{account: account, name: name}
 				}
-				groups[k].left = append(groups[k].left, copyLeft{a.Server.Name, a.Server.ID, x})
+				groups[k].left = append(groups[k].left, survivor{a.Server.Name, a.Server.ID, x})
 			}
 		}
 		return nil
@@ -191,7 +191,7 @@ func (f *rescueFlags) choose(groups []*stuckGroup, streams []string) (stuck []*s
 // countLeaderless returns the number of groups without a leader.
 func countLeaderless(groups []*stuckGroup) (n int) {
 	for _, g := range groups {
-		if !slices.ContainsFunc(g.left, func(c copyLeft) bool { return c.Leader != "" }) {
+		if !slices.ContainsFunc(g.left, func(c survivor) bool { return c.Leader != "" }) {
 			n++
 		}
 	}
@@ -201,8 +201,8 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 // weigh sorts the surviving replicas, the most complete one first, and returns why the group needs no rescue,
 // "" if it does.
 func (g *stuckGroup) weigh() (why string) {
-	slices.SortFunc(g.left, func(a, b copyLeft) int {
-		whole := func(c copyLeft) int {
+	slices.SortFunc(g.left, func(a, b survivor) int {
+		whole := func(c survivor) int {
 			if c.CatchingUp {
 				return 0
 			}
@@ -220,7 +220,7 @@ func (g *stuckGroup) weigh() (why string) {
 		return fmt.Sprintf("enough of its %d replicas are online, or were a moment ago, to elect a leader", best.Size)
 	}
 	for id, peer := range best.Peers {
-		if slices.ContainsFunc(g.left, func(c copyLeft) bool { return c.ID == id }) {
+		if slices.ContainsFunc(g.left, func(c survivor) bool { return c.ID == id }) {
 			continue
 		}
 		g.missing = append(g.missing, peer.Name)

@@ -214,13 +214,13 @@ func checkMeta(dir string) []string {
 	if stream == dir {
 		return nil
 	}
-	look := func(folder, name string) {
-		m, err := metafile.Read(vfs.OS{}, folder, name)
+	look := func(parent, name string) {
+		m, err := metafile.Read(vfs.OS{}, parent, name)
 		switch {
 		case err != nil:
-			bad = append(bad, fmt.Sprintf("%s: %v", filepath.Join(folder, name), err))
+			bad = append(bad, fmt.Sprintf("%s: %v", filepath.Join(parent, name), err))
 		case m.Damaged:
-			bad = append(bad, fmt.Sprintf("%s: one of two copies is damaged; the other one is used", filepath.Join(folder, name)))
+			bad = append(bad, fmt.Sprintf("%s: one of two copies is damaged; the other one is used", filepath.Join(parent, name)))
 		}
 	}
 	look(stream, "stream")

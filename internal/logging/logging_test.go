@@ -264,8 +264,8 @@ func TestRotationLeavesOthersFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	folder := name + ".2020.01.01.00.00.00.000000000"
-	if err := errors.Join(os.Rename(name, name+".moved"), os.WriteFile(name, []byte("mine"), 0o600), os.Mkdir(folder, 0o700)); err != nil {
+	subdir := name + ".2020.01.01.00.00.00.000000000"
+	if err := errors.Join(os.Rename(name, name+".moved"), os.WriteFile(name, []byte("mine"), 0o600), os.Mkdir(subdir, 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	for range 10 {
@@ -274,7 +274,7 @@ func TestRotationLeavesOthersFiles(t *testing.T) {
 	if got := read(t, name); got != "mine" {
 		t.Errorf("the other file holds %q", got)
 	}
-	if _, err := os.Stat(folder); err != nil {
+	if _, err := os.Stat(subdir); err != nil {
 		t.Error(err)
 	}
 	if got := read(t, name+".moved"); !strings.Contains(got, "is another file now") || strings.Count(got, "a line of") != 10 {

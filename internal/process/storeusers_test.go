@@ -14,7 +14,7 @@ import (
 // has a file open or not, and in a container too.
 func TestStoreUsers(t *testing.T) {
 	machine, proc := t.TempDir(), t.TempDir()
-	folder := func(path ...string) string {
+	mkdir := func(path ...string) string {
 		dir := filepath.Join(append([]string{machine}, path...)...)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
@@ -26,14 +26,14 @@ func TestStoreUsers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	store := folder("var", "nats")
-	folder("var", "nats", "jetstream")
-	folder("tmp", "nats", "jetstream")
-	container := folder("container")
+	store := mkdir("var", "nats")
+	mkdir("var", "nats", "jetstream")
+	mkdir("tmp", "nats", "jetstream")
+	container := mkdir("container")
 	if err := os.Symlink(store, filepath.Join(container, "data")); err != nil { // a volume
 		t.Fatal(err)
 	}
-	etc := folder("etc")
+	etc := mkdir("etc")
 	write("jetstream { store_dir: /var/nats }", etc, "nats.conf")
 	write("include nats.conf", etc, "other.conf")
 	write("jetstream { store_dir: /var/nats", etc, "broken.conf")

@@ -101,8 +101,8 @@ func (d *Dir) unfinished(name string) bool {
 	return err == nil && (len(b) == 0 || bytes.HasPrefix(b, []byte("eyJ")))
 }
 
-// setAside renames a file, if it exists, to a name with a number.
-func (d *Dir) setAside(name string) error {
+// quarantine renames a file, if it exists, to a name with a number.
+func (d *Dir) quarantine(name string) error {
 	for n := 1; ; n++ {
 		to := fmt.Sprintf("%s.%d", name, n)
 		if _, err := os.Lstat(to); err == nil {
@@ -238,11 +238,11 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 	case e != nil && !replaces(iat, e):
 		return false, nil
 	case e == nil:
-		if err := d.makeRoom(); err != nil {
+		if err := d.makeSpace(); err != nil {
 			return false, err
 		}
 		// The existing file of this name does not hold a token of the account.
-		if err := d.setAside(d.path(id)); err != nil {
+		if err := d.quarantine(d.path(id)); err != nil {
 			return false, err
 		}
 	}
@@ -253,8 +253,8 @@ func (d *Dir) save(id, token string, replaces func(iat int64, e *entry) bool) (b
 	return true, nil
 }
 
-// makeRoom makes sure that one more token fits within the limit.
-func (d *Dir) makeRoom() error {
+// makeSpace makes sure that one more token fits within the limit.
+func (d *Dir) makeSpace() error {
 	if d.set.Limit <= 0 || int64(len(d.entries)) < d.set.Limit {
 		return nil
 	}
@@ -277,7 +277,7 @@ func (d *Dir) remove(id string, hard bool) error {
 		err = os.Remove(d.path(id))
 	} else {
 		deleted := filepath.Join(d.set.Dir, id+deletedSuffix)
-		if err := d.setAside(deleted); err != nil { // one that was deleted before
+		if err := d.quarantine(deleted); err != nil { // one that was deleted before
 			return err
 		}
 		err = os.Rename(d.path(id), deleted)

@@ -66,7 +66,7 @@ func FuzzReadEntries(f *testing.F) {
 				t.Errorf("%+v is read back as %+v", e, again)
 			}
 		})
-		if errors.Is(err, errForeign) == bytes.HasPrefix(file, []byte(cacheHeader)) {
+		if errors.Is(err, errNotCacheFile) == bytes.HasPrefix(file, []byte(cacheHeader)) {
 			t.Errorf("error %v", err)
 		}
 	})

@@ -29,8 +29,8 @@ const (
 	maxLineBytes = 2 * maxResponseBytes
 )
 
-// errForeign is the error for a file that has the cache's name but not its header. [V-6]
-var errForeign = errors.New("the file was not written by midge and is left alone")
+// errNotCacheFile is the error for a file that has the cache's name but not its header. [V-6]
+var errNotCacheFile = errors.New("the file was not written by midge and is left alone")
 
 // configure applies settings, and reads the file if its directory is new.
 func (c *cache) configure(next cacheSettings) {
@@ -102,7 +102,7 @@ func (c *cache) load(dir string) error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return errForeign
+		return errNotCacheFile
 	}
 	f, err := os.Open(name)
 	if err != nil {
@@ -126,7 +126,7 @@ func readEntries(r io.Reader, add func(fingerprint, entry)) error {
 		return err
 	}
 	if string(header) != cacheHeader {
-		return errForeign
+		return errNotCacheFile
 	}
 	for {
 		line, err := lines.ReadSlice('\n')

@@ -14,8 +14,8 @@ func open(name string) (*os.File, error) {
 	if err == nil || dir == "" {
 		return f, err
 	}
-	file, folder := filepath.Base(name), filepath.Base(filepath.Dir(name))
-	for _, id := range []string{file, folder + "_" + file} {
+	file, parent := filepath.Base(name), filepath.Base(filepath.Dir(name))
+	for _, id := range []string{file, parent + "_" + file} {
 		if f, err := os.Open(filepath.Join(dir, id)); err == nil {
 			return f, nil
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // mayTryAgain reports whether the same spans may be sent again. [O-31]
-func (a *answer) mayTryAgain() bool {
+func (a *response) mayTryAgain() bool {
 	switch a.status {
 	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true
@@ -18,7 +18,7 @@ func (a *answer) mayTryAgain() bool {
 
 // isMisdirected reports whether the address or the credentials are wrong. After an operator
 // has corrected them, the same spans can be sent again.
-func (a *answer) isMisdirected() bool {
+func (a *response) isMisdirected() bool {
 	switch a.status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
 		return true
@@ -28,7 +28,7 @@ func (a *answer) isMisdirected() bool {
 
 // isAccepted reports whether the collector has the spans. An HTML page means that the
 // address is that of another server.
-func (a *answer) isAccepted() bool { return a.status/100 == 2 && !a.html }
+func (a *response) isAccepted() bool { return a.status/100 == 2 && !a.html }
 
 // Pauses before a batch is sent again. [O-31]
 const (
@@ -45,7 +45,7 @@ type turn struct {
 }
 
 // postpone sets the next turn after a failure.
-func (t *turn) postpone(a answer, now time.Time) {
+func (t *turn) postpone(a response, now time.Time) {
 	if wait, ok := parseRetryAfter(a.retryAfter, now); ok {
 		t.notBefore, t.asked = now.Add(min(wait, maxAsked)), true
 		return

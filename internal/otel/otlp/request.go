@@ -20,8 +20,8 @@ import (
 
 // Limits of what is read of an answer, in bytes. [O-31]
 const (
-	maxAnswer        = 4 << 20
-	maxAnswerHeaders = 64 << 10
+	maxAnswer          = 4 << 20
+	maxResponseHeaders = 64 << 10
 )
 
 // target is where spans are posted, and how. A new configuration makes a new one. Only
@@ -42,13 +42,13 @@ func newTransport(c *tls.Config) *http.Transport {
 		TLSHandshakeTimeout:    10 * time.Second,
 		MaxConnsPerHost:        1,
 		IdleConnTimeout:        30 * time.Second, // less than collectors keep one
-		MaxResponseHeaderBytes: maxAnswerHeaders,
+		MaxResponseHeaderBytes: maxResponseHeaders,
 		DisableCompression:     true,
 	}
 }
 
-// answer is a collector's answer to a batch.
-type answer struct {
+// response is a collector's answer to a batch.
+type response struct {
 	status     int // 0 if there was none
 	err        error
 	retryAfter string
@@ -58,27 +58,27 @@ type answer struct {
 }
 
 // post sends a batch once and waits for the answer.
-func (t *target) post(ctx context.Context, batch []entry) answer {
+func (t *target) post(ctx context.Context, batch []entry) response {
 	ctx, cancel := context.WithTimeout(ctx, t.settings.Timeout)
 	defer cancel()
 	body, err := proto.Marshal(newRequest(batch))
 	if err != nil {
-		return answer{status: http.StatusBadRequest, words: err.Error()} // no collector would take it
+		return response{status: http.StatusBadRequest, words: err.Error()} // no collector would take it
 	}
 	if t.settings.Compression == conf.OTLPGzip {
 		body = t.compress(body)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.settings.Endpoint.String(), bytes.NewReader(body))
 	if err != nil {
-		return answer{status: http.StatusBadRequest, words: err.Error()}
+		return response{status: http.StatusBadRequest, words: err.Error()}
 	}
 	t.setHeaders(req)
 	res, err := t.transport.RoundTrip(req)
 	if err != nil {
-		return answer{err: err}
+		return response{err: err}
 	}
 	defer res.Body.Close()
-	return readAnswer(res)
+	return readResponse(res)
 }
 
 // setHeaders sets the headers of a request.
@@ -133,9 +133,9 @@ func newRequest(batch []entry) *collectorpb.ExportTraceServiceRequest {
 	return r
 }
 
-// readAnswer reads an answer, which is not trusted.
-func readAnswer(res *http.Response) answer {
-	a := answer{status: res.StatusCode, retryAfter: res.Header.Get("Retry-After")}
+// readResponse reads an answer, which is not trusted.
+func readResponse(res *http.Response) response {
+	a := response{status: res.StatusCode, retryAfter: res.Header.Get("Retry-After")}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer+1))
 	switch {
 	case len(body) > maxAnswer:
@@ -143,7 +143,7 @@ func readAnswer(res *http.Response) answer {
 		a.words = fmt.Sprintf("a response of more than %d MiB", maxAnswer>>20)
 		return a
 	case err != nil:
-		return answer{err: err}
+		return response{err: err}
 	}
 	a.html = bytes.HasPrefix([]byte(res.Header.Get("Content-Type")), []byte("text/html"))
 	if a.status/100 != 2 {

@@ -235,7 +235,7 @@ func (s *Sender) waitTurn() bool {
 }
 
 // finishBatch settles a batch after its final answer.
-func (s *Sender) finishBatch(batch []entry, a answer) {
+func (s *Sender) finishBatch(batch []entry, a response) {
 	if !a.isAccepted() {
 		if a.status == http.StatusRequestEntityTooLarge {
 			s.size.shrink(len(batch), time.Now())

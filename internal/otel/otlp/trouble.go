@@ -16,7 +16,7 @@ type trouble struct {
 }
 
 // begin logs a failure, unless the last one was of the same kind.
-func (t *trouble) begin(log Log, to *target, a answer) {
+func (t *trouble) begin(log Log, to *target, a response) {
 	kind := fmt.Sprint(a.status, a.html)
 	if t.kind == kind {
 		return
@@ -36,7 +36,7 @@ func (t *trouble) end(log Log, what string) {
 }
 
 // explain returns the collector's answer, with advice.
-func (t *target) explain(a answer) string {
+func (t *target) explain(a response) string {
 	if a.err != nil {
 		if errors.Is(a.err, context.Canceled) {
 			return "no response before shutdown"
@@ -57,7 +57,7 @@ func (t *target) explain(a answer) string {
 }
 
 // remedy returns advice for the operator, empty if there is nothing to do but wait.
-func (a *answer) remedy() string {
+func (a *response) remedy() string {
 	switch {
 	case a.status == http.StatusNotFound, a.html && a.status/100 == 2:
 		return `is "url" in "otlp" the address of a collector?`

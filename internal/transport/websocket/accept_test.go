@@ -336,7 +336,7 @@ func TestDialIsPicky(t *testing.T) {
 			}
 			_ = far.Close()
 		}()
-		_, err := Dial(near, mustParse(t, "ws://h"), Wish{Timeout: patience, MaxMessage: 100})
+		_, err := Dial(near, mustParse(t, "ws://h"), Wish{Timeout: testTimeout, MaxMessage: 100})
 		if err == nil {
 			t.Errorf("%.40q was taken", answer)
 		}

@@ -55,7 +55,7 @@ func newConn(nc net.Conn, a agreement) *Conn {
 	if len(a.early) > 0 {
 		src = io.MultiReader(bytes.NewReader(bytes.Clone(a.early)), nc)
 	}
-	c.in = receiver{src: bufio.NewReaderSize(src, readBuffer), control: c.answerControl, deflate: a.deflate, maxMessage: a.maxMessage}
+	c.in = receiver{src: bufio.NewReaderSize(src, readBuffer), control: c.handleControl, deflate: a.deflate, maxMessage: a.maxMessage}
 	if a.masked {
 		c.in.side = a.side
 	}
@@ -127,10 +127,10 @@ func (c *Conn) writeLocked(op ws.OpCode, payload []byte) error {
 	return err
 }
 
-// answerControl responds to a control frame, whose payload is at most 125 bytes. The response waits for a
+// handleControl responds to a control frame, whose payload is at most 125 bytes. The response waits for a
 // write in progress, and both have a deadline, so a peer that sends PINGs and reads nothing blocks only its
 // own connection.
-func (c *Conn) answerControl(op ws.OpCode, payload []byte) error {
+func (c *Conn) handleControl(op ws.OpCode, payload []byte) error {
 	switch op {
 	case ws.OpPing:
 		c.mu.Lock()
@@ -145,13 +145,13 @@ func (c *Conn) answerControl(op ws.OpCode, payload []byte) error {
 		defer c.deadlineMu.Unlock()
 		return c.Conn.SetWriteDeadline(c.deadline)
 	case ws.OpClose:
-		return c.answerClose(payload)
+		return c.handleClose(payload)
 	}
 	return nil
 }
 
-// answerClose responds to a close frame with a close frame. [RFC 6455 5.5.1]
-func (c *Conn) answerClose(payload []byte) error {
+// handleClose responds to a close frame with a close frame. [RFC 6455 5.5.1]
+func (c *Conn) handleClose(payload []byte) error {
 	if len(payload) < 2 {
 		c.sendClose(0, "")
 		return io.EOF

@@ -13,7 +13,7 @@ import (
 	"github.com/gobwas/ws"
 )
 
-const patience = 10 * time.Second
+const testTimeout = 10 * time.Second
 
 // request returns what a browser asks, with headers in place of others; "" takes one
 // away.
@@ -44,7 +44,7 @@ func request(headers map[string]string) string {
 }
 
 // rules that let everybody in.
-func open() *Rules { return &Rules{Timeout: patience, MaxMessage: 1 << 20} }
+func open() *Rules { return &Rules{Timeout: testTimeout, MaxMessage: 1 << 20} }
 
 // pair returns both ends of a connection, made by handshakes.
 func pair(t testing.TB, r *Rules, w Wish) (server, client *Conn) {
@@ -55,7 +55,7 @@ func pair(t testing.TB, r *Rules, w Wish) (server, client *Conn) {
 		_ = near.Close()
 		_ = far.Close()
 	})
-	w.Timeout, w.MaxMessage = patience, 1<<20
+	w.Timeout, w.MaxMessage = testTimeout, 1<<20
 	accepted := make(chan error, 1)
 	go func() {
 		var err error

@@ -36,8 +36,8 @@ func newKnown() *known { return &known{servers: make(map[string]*server)} }
 
 // update adds responses and returns the new view.
 func (k *known) update(in *inbox, now time.Time) *View {
-	for _, a := range in.answers {
-		k.addAnswer(a)
+	for _, a := range in.responses {
+		k.addResponse(a)
 	}
 	for id, s := range k.servers {
 		if now.Sub(s.heard) > silence {
@@ -51,8 +51,8 @@ func (k *known) update(in *inbox, now time.Time) *View {
 	return v
 }
 
-// addAnswer adds one response. It ignores invalid ones.
-func (k *known) addAnswer(a answer) {
+// addResponse adds one response. It ignores invalid ones.
+func (k *known) addResponse(a response) {
 	var e envelope
 	if json.Unmarshal(a.text, &e) != nil || e.Server.ID == "" {
 		return

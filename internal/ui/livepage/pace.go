@@ -2,15 +2,15 @@ package livepage
 
 import "time"
 
-// answerRate is the highest average rate of the responses of one kind, in bytes per second. They are the main
+// responseRate is the highest average rate of the responses of one kind, in bytes per second. They are the main
 // cost of the page, so long ones are requested less often.
-const answerRate = 128 << 10
+const responseRate = 128 << 10
 
 // seldom is the interval for requests that cost the servers more.
 const seldom = 3 * usualInterval
 
-// question is a monitoring page that the servers are asked for.
-type question struct {
+// pageRequest is a monitoring page that the servers are asked for.
+type pageRequest struct {
 	options any
 	every   time.Duration // at most
 
@@ -19,7 +19,7 @@ type question struct {
 }
 
 // pace has the questions by page.
-type pace map[string]*question
+type pace map[string]*pageRequest
 
 func newPace() pace {
 	type options = map[string]any
@@ -35,7 +35,7 @@ func newPace() pace {
 func (p pace) due(now time.Time) map[string]any {
 	pages := make(map[string]any)
 	for page, q := range p {
-		rest := max(q.every, time.Duration(q.answered)*time.Second/answerRate)
+		rest := max(q.every, time.Duration(q.answered)*time.Second/responseRate)
 		if page == "STATSZ" { // this page shows that a server is alive
 			rest = 0
 		}

@@ -40,8 +40,8 @@ type System struct {
 	Trace  Tracer
 }
 
-// sendPatience is the write timeout for a view.
-const sendPatience = 10 * time.Second
+// sendTimeout is the write timeout for a view.
+const sendTimeout = 10 * time.Second
 
 // Handlers returns the handlers of the page by path. host is the address that the server listens on.
 func Handlers(host string, s System) map[string]http.Handler {
@@ -85,7 +85,7 @@ func (h *hub) serveEvents(w http.ResponseWriter, r *http.Request) {
 	for {
 		view, next := l.latest()
 		if view != nil {
-			if err := out.SetWriteDeadline(time.Now().Add(sendPatience)); err != nil {
+			if err := out.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
 				return
 			}
 			if _, err := fmt.Fprintf(w, "data: %s\n\n", view); err != nil {

@@ -281,7 +281,7 @@ func TestLargeSystem(t *testing.T) {
 		in.add("STATSZ", fmt.Appendf(nil, `{"server": {"id": "%d", "name": "n%03d"}, "statsz": {}}`, i, i))
 	}
 	in.add("JSZ", make([]byte, maxAnswerBytes+1))
-	v := newKnown().update(&in, in.answers[0].at)
+	v := newKnown().update(&in, in.responses[0].at)
 	if len(v.Servers) != maxShownServers || len(v.Drawings) != 0 {
 		t.Errorf("%d servers and %d drawings are shown", len(v.Servers), len(v.Drawings))
 	}

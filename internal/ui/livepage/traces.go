@@ -158,7 +158,7 @@ func (t *traces) addPart(p *part) bool {
 // assignParts adds all new parts to their messages. A part that came before that of the previous
 // server is tried again for a few views.
 func (t *traces) assignParts() {
-	const patience = 3
+	const maxViews = 3
 	parts, room := t.early, maxTraceMemory
 	for i := range parts {
 		room -= parts[i].bytes
@@ -176,7 +176,7 @@ func (t *traces) assignParts() {
 	for i := range parts {
 		parts[i].views++
 	}
-	t.early = slices.DeleteFunc(parts, func(p part) bool { return p.views > patience })
+	t.early = slices.DeleteFunc(parts, func(p part) bool { return p.views > maxViews })
 	t.forgetOldest()
 }
 

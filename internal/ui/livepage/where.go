@@ -27,11 +27,11 @@ var ErrCredentials = errors.New("the server refuses this user or password")
 
 // Limits of the form, against guessing passwords.
 const (
-	maxTraces       = 4 // at a time
-	maxFormBytes    = 64 << 10
-	formPatience    = 5 * time.Second
-	tracePatience   = 10 * time.Second
-	refusalPatience = time.Second
+	maxTraces    = 4 // at a time
+	maxFormBytes = 64 << 10
+	formTimeout  = 5 * time.Second
+	traceTimeout = 10 * time.Second
+	refusalDelay = time.Second
 )
 
 // where handles the form.
@@ -58,7 +58,7 @@ func (f *where) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// The timer frees the slot, not the request: hanging up must not buy another guess sooner.
 		release = func() {}
 		over := make(chan struct{})
-		time.AfterFunc(refusalPatience, func() { <-f.slots; close(over) })
+		time.AfterFunc(refusalDelay, func() { <-f.slots; close(over) })
 		select {
 		case <-over:
 		case <-r.Context().Done():
@@ -85,12 +85,12 @@ func writeFramed(w http.ResponseWriter, page *bytes.Buffer, err error) {
 // writeTrace writes the page of the trace.
 func (f *where) writeTrace(page *bytes.Buffer, w http.ResponseWriter, r *http.Request) error {
 	// Not every kind of connection has a deadline; the server's own one is left then.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formPatience))
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formTimeout))
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	if err := r.ParseForm(); err != nil {
 		return fmt.Errorf("the form cannot be read: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), tracePatience)
+	ctx, cancel := context.WithTimeout(r.Context(), traceTimeout)
 	defer cancel()
 	field := r.PostForm.Get
 	report, err := f.trace(ctx, Question{field("subject"), field("user"), field("password"), field("credentials")})

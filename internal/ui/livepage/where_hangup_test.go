@@ -41,11 +41,11 @@ func TestHangingUpDoesNotSpeedUpGuessing(t *testing.T) {
 			t.Fatalf("%d guesses were checked in %v, want %d at once", guesses, waited, maxTraces)
 		}
 
-		<-time.After(refusalPatience)
+		<-time.After(refusalDelay)
 		synctest.Wait()
 		hangUp, start = func() {}, time.Now()
-		if answer := ask(t.Context()); !strings.Contains(answer, ErrCredentials.Error()) || time.Since(start) != refusalPatience {
-			t.Errorf("after %v: %q, want the refusal after %v", time.Since(start), answer, refusalPatience)
+		if answer := ask(t.Context()); !strings.Contains(answer, ErrCredentials.Error()) || time.Since(start) != refusalDelay {
+			t.Errorf("after %v: %q, want the refusal after %v", time.Since(start), answer, refusalDelay)
 		}
 	})
 }

@@ -15,14 +15,14 @@ const (
 
 // inbox has the responses for the next view.
 type inbox struct {
-	answers []answer
-	bytes   int
-	sizes   map[string]int // bytes by page, dropped responses included
-	left    int            // dropped responses
+	responses []response
+	bytes     int
+	sizes     map[string]int // bytes by page, dropped responses included
+	left      int            // dropped responses
 }
 
-// answer is one server's response to the request for a page.
-type answer struct {
+// response is one server's response to the request for a page.
+type response struct {
 	page string
 	text []byte
 	at   time.Time
@@ -38,7 +38,7 @@ func (b *inbox) add(page string, text []byte) {
 		return
 	}
 	b.bytes += len(text)
-	b.answers = append(b.answers, answer{page, text, time.Now()})
+	b.responses = append(b.responses, response{page, text, time.Now()})
 }
 
 // identity is the server block of each response.
