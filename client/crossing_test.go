@@ -149,7 +149,7 @@ func TestTraceOfChain(t *testing.T) {
 
 // A traced answer is traced up to the requester's account and not beyond; a
 // trace-only one is not delivered. [T-48]
-func TestTraceOfAnswer(t *testing.T) {
+func TestTraceOfResponse(t *testing.T) {
 	c := newCrossing(t, "SUB svc 1|SUB tr 2|")
 	c.service("A", "B", "svc", "", false)
 	ask := c.dial(crlf(hq + "SUB rep 1|PING|"))

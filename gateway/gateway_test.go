@@ -159,7 +159,7 @@ func TestQueueGroupAtHomeFirst(t *testing.T) {
 
 // A queue group that listens to answers gets each of them once: in the cluster that asked
 // if it has a member there, or else in another, even in the one that answered. [G-23]
-func TestQueueGroupHearsAnswers(t *testing.T) {
+func TestQueueGroupGetsResponses(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)
 	na, nb := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL())

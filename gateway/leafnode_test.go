@@ -84,7 +84,7 @@ func below(t *testing.T, name string, hub *server.Server, user ...*url.Userinfo)
 
 // A reply from another cluster has a prefix that no user sees: what a leafnode's user
 // may publish is about the rest. [gateway.md 8.3] [L-14]
-func TestRestrictedLeafnodesAnswer(t *testing.T) {
+func TestRestrictedLeafnodesRespond(t *testing.T) {
 	for name, p := range map[string]*conf.Permissions{
 		"inboxes": {Publish: &conf.SubjectPermission{Allow: []string{"_INBOX.>"}}},
 		"answers": {Response: &conf.ResponsePermission{MaxMsgs: 1, Expires: time.Minute}},

@@ -97,7 +97,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 		return err
 	}
 	defer nc.Close()
-	groups, err := f.copies(nc)
+	groups, err := f.queryReplicas(nc)
 	if err != nil {
 		return err
 	}
@@ -134,8 +134,8 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 	return nil
 }
 
-// copies asks all servers for their replicas.
-func (f *rescueFlags) copies(nc *nats.Conn) ([]*stuckGroup, error) {
+// queryReplicas asks all servers for their replicas.
+func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 	type key struct{ account, name string }
 	groups := make(map[key]*stuckGroup)
 	err := gather(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.wait, func(data []byte) error {

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-func TestCutTraceSaysSo(t *testing.T) {
+func TestCutTraceIsMarked(t *testing.T) {
 	m := message("N1", "C", "", in(0, trace.Client, 1, "app"), client(1, 2, "sub", "s", ""))
 	m.OmittedEvents = 12
 	var text, chart strings.Builder

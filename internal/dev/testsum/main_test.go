@@ -89,7 +89,7 @@ func TestBriefShowsWhyAPackageFailed(t *testing.T) {
 }
 
 // Failed and skipped tests are shown with their output, passed ones are not.
-func TestBriefTellsWhatFailed(t *testing.T) {
+func TestBriefReportsFailures(t *testing.T) {
 	_, out := read(t, true, events)
 	for _, want := range []string{
 		"FAILED p TestBad/sub\n    p_test.go:9: got 1, want 2\n",

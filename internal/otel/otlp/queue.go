@@ -160,9 +160,9 @@ func (q *queue) endTurnLocked(taken Load) {
 	}
 }
 
-// hasRoom reports whether an account may begin to export another message. own and all are the
+// hasSpace reports whether an account may begin to export another message. own and all are the
 // messages, of it and of all accounts, that were admitted and are not here yet. [O-6]
-func (q *queue) hasRoom(account string, own, all int) bool {
+func (q *queue) hasSpace(account string, own, all int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return Admits(q.byAccount[account].load().Plus(Load{Count: own}), q.freeLocked().Minus(Load{Count: all}))

@@ -20,7 +20,7 @@ import (
 
 // Limits of what is read of an answer, in bytes. [O-31]
 const (
-	maxAnswer          = 4 << 20
+	maxResponse        = 4 << 20
 	maxResponseHeaders = 64 << 10
 )
 
@@ -136,11 +136,11 @@ func newRequest(batch []entry) *collectorpb.ExportTraceServiceRequest {
 // readResponse reads an answer, which is not trusted.
 func readResponse(res *http.Response) response {
 	a := response{status: res.StatusCode, retryAfter: res.Header.Get("Retry-After")}
-	body, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer+1))
+	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponse+1))
 	switch {
-	case len(body) > maxAnswer:
+	case len(body) > maxResponse:
 		a.status = http.StatusBadRequest // a refusal, whatever it says
-		a.words = fmt.Sprintf("a response of more than %d MiB", maxAnswer>>20)
+		a.words = fmt.Sprintf("a response of more than %d MiB", maxResponse>>20)
 		return a
 	case err != nil:
 		return response{err: err}

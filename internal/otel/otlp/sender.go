@@ -96,7 +96,7 @@ func (s *Sender) AddFor(account string, spans *tracepb.ResourceSpans, done func(
 // HasRoom reports whether an account is within its share of the queue. own and all are the messages,
 // of it and of all accounts, that were admitted and are still to be added. [O-6]
 func (s *Sender) HasRoom(account string, own, all int) bool {
-	return s.queue.hasRoom(account, own, all)
+	return s.queue.hasSpace(account, own, all)
 }
 
 // Waiting returns how many spans are queued.

@@ -176,7 +176,7 @@ func TestBatches(t *testing.T) {
 }
 
 // Each answer has its consequence, for this batch and the next. [O-31]
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		replies []reply
 		want    string // counts, after two spans, one a minute and a half after the other
@@ -348,7 +348,7 @@ func TestClose(t *testing.T) {
 
 // Somebody who reads a stream acknowledges what the collector has, however long that
 // takes. [O-42]
-func TestPatientSenderTellsOutcomes(t *testing.T) {
+func TestPatientSenderReportsOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, start: time.Now(), replies: []reply{{}}}
 		s := NewSender(settings(t, conf.OTLP{}), Options{Transport: c, Patient: true})
@@ -382,11 +382,11 @@ func TestQueueIsBounded(t *testing.T) {
 	q := queue{maxSpans: 8}
 	now := time.Now()
 	for i := range 2 {
-		if !q.hasRoom("", 2, 2) || !added(&q, spans("a", "b")) {
+		if !q.hasSpace("", 2, 2) || !added(&q, spans("a", "b")) {
 			t.Fatalf("no room for message %d", i)
 		}
 	}
-	if q.hasRoom("", 2, 2) || !q.hasRoom("", 1, 1) {
+	if q.hasSpace("", 2, 2) || !q.hasSpace("", 1, 1) {
 		t.Error("with 4 of 8 used, 1 more can be let in and not 2")
 	}
 	if !added(&q, spans("a", "b", "c")) || added(&q, spans("a", "b")) || q.len() != 7 {

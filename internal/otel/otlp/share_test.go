@@ -11,18 +11,18 @@ import (
 )
 
 // However some accounts fill the queue, by number or by size, another finds space. [O-36]
-func TestQueueKeepsRoomForEachAccount(t *testing.T) {
+func TestQueueKeepsSpaceForEachAccount(t *testing.T) {
 	for _, name := range []string{"x", strings.Repeat("x", 100_000)} {
 		q, now := queue{maxSpans: 4096}, time.Now()
 		for greedy := range 3 {
-			for account := fmt.Sprint("A", greedy); q.hasRoom(account, 0, 0); {
+			for account := fmt.Sprint("A", greedy); q.hasSpace(account, 0, 0); {
 				if taken, _ := q.add(account, spans(name), now, 512, nil); !taken {
 					break
 				}
 			}
 		}
 		for i := range 40 {
-			admitted := q.hasRoom("B", 0, 0)
+			admitted := q.hasSpace("B", 0, 0)
 			if taken, _ := q.add("B", spans("b"), now, 512, nil); !admitted || !taken {
 				t.Fatalf("beside spans of %d bytes, B's span %d: admitted %v, taken %v", len(name), i, admitted, taken)
 			}

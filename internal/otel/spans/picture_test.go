@@ -15,7 +15,7 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the picture of docs/tutorial/otel.md anew")
+var rewrite = flag.Bool("rewrite", false, "write the picture of docs/tutorial/otel.md again")
 
 // pictured is the recorded trace that the documentation shows: two clusters, a
 // leafnode and its stream.

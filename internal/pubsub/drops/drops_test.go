@@ -88,7 +88,7 @@ func TestExamplesAreFew(t *testing.T) {
 
 // All accounts share the examples: one that loses much takes none of the others', and the oldest examples go
 // when many accounts lose something.
-func TestRoomForExamples(t *testing.T) {
+func TestExamplesAreBounded(t *testing.T) {
 	var e Examples
 	now := time.Unix(1000, 0)
 	lose(NewLedger("QUIET", &e), Duplicate, now, 1)

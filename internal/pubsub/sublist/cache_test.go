@@ -30,9 +30,9 @@ func hits(c *Cache[*int], s *Sublist[*int], subjects [][]byte, next func(i int) 
 
 func inTurn(i int) int { return i }
 
-// TestInboxChurnKeepsOtherAnswers: a literal that comes and goes puts only its
+// TestInboxChurnKeepsOtherResults: a literal that comes and goes puts only its
 // share of the answers out of date, a pattern all.
-func TestInboxChurnKeepsOtherAnswers(t *testing.T) {
+func TestInboxChurnKeepsOtherResults(t *testing.T) {
 	s, v := New[*int](), new(int)
 	mustInsert(t, s, v, "*")
 	var c Cache[*int]
@@ -97,9 +97,9 @@ func TestCacheGrowsWhenItPays(t *testing.T) {
 	}
 }
 
-// TestCacheStaysSmallForLongAnswers: lists of thousands are not kept by the
+// TestCacheStaysSmallForLongResults: lists of thousands are not kept by the
 // thousand.
-func TestCacheStaysSmallForLongAnswers(t *testing.T) {
+func TestCacheStaysSmallForLongResults(t *testing.T) {
 	s := New[*int]()
 	for _, v := range pointers(10_000) {
 		mustInsert(t, s, v, "*")

@@ -4,7 +4,7 @@ import "testing"
 
 // Of plain interest another server hears when it begins and when it ends, of a queue
 // group whenever the number of its members changes.
-func TestTallyTellsWhatChanges(t *testing.T) {
+func TestTallyReportsChanges(t *testing.T) {
 	tally := make(Tally)
 	plain, group := Interest{Subject: "a"}, Interest{Subject: "a", Queue: "q"}
 	for _, step := range []struct {

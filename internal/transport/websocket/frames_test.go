@@ -151,7 +151,7 @@ func TestClientTakesUnmaskedFramesOnly(t *testing.T) {
 }
 
 // The peer hears why the connection ends, once, as far as it can still hear.
-func TestCloseTellsWhy(t *testing.T) {
+func TestCloseSendsReason(t *testing.T) {
 	for reason, want := range map[protocol.CloseReason][]string{
 		protocol.ClientClosed:             {"CLOSE 1000 Client Closed"},
 		protocol.ServerShutdown:           {"CLOSE 1001 Server Shutdown"},

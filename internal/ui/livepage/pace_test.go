@@ -7,7 +7,7 @@ import (
 
 // A minute with a page that is open: what servers answer in a word is asked for in every round, and
 // what fills megabytes so seldom that it stays within its rate.
-func TestLongAnswersAreAskedForLessOften(t *testing.T) {
+func TestLargePagesAreRequestedLessOften(t *testing.T) {
 	const rounds = int(time.Minute / usualInterval)
 	sizes := map[string]int{"STATSZ": 1 << 20, "ROUTEZ": 1 << 20, "JSZ": 4 << 20, "CONNZ": 1 << 10, "LEAFZ": 1 << 10}
 	p, now, asked := newPace(), time.Now(), make(map[string]int)

@@ -22,7 +22,7 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the picture in docs anew")
+var rewrite = flag.Bool("rewrite", false, "write the picture in docs again")
 
 var start = time.Date(2026, 12, 20, 9, 30, 0, 0, time.UTC)
 
