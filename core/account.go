@@ -23,10 +23,10 @@ type Account struct {
 	wire       []byte // the name, for control lines of links
 	broker     *Broker
 	subs       *sublist.Sublist[*Subscription]
-	replyToken token.Token // of the answers to its services, which come to this server
+	replyToken token.Token // in the reply subjects by which responses of its services reach this server
 
 	system        atomic.Bool
-	display       atomic.Pointer[string] // nil when the name serves
+	display       atomic.Pointer[string] // nil if the name itself is shown
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
 	traffic       flow
@@ -45,7 +45,7 @@ type Account struct {
 	importingHandlers map[*Subscription]struct{}
 
 	remoteMembers    atomic.Int64   // queue subscriptions that links hold
-	singleAnswerSubs atomic.Int64   // subscriptions to single answers
+	singleAnswerSubs atomic.Int64   // subscriptions that match individual responses
 	measuredReplies  latencyReplies // its users' requests that are measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.

@@ -20,7 +20,7 @@ func TestRefusedSubscriptionIsLogged(t *testing.T) {
 	}
 }
 
-// What may be published is looked up anew with other permissions.
+// The result of MayPublish is looked up again when the permissions change.
 func TestRegrantForgetsWhatMayBePublished(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "", access.Rules{PublishAllow: []string{"a.>"}})

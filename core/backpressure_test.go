@@ -11,8 +11,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// slow returns a consumer of "a" that reads nothing, with room for max bytes, of
-// which 75 % are used.
+// slow returns a consumer of "a" that reads nothing, with a limit of max bytes, of which 75 % are used.
 func slow(b *bench, max int64) *member {
 	m := b.join(KindClient, "")
 	m.SetLimits(max, 10*time.Second, 0)

@@ -45,7 +45,7 @@ type Broker struct {
 	noStall                atomic.Bool
 	maxPayload, maxSubject atomic.Int64                // bytes; see SetSizeLimits
 	protocolLog            atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
-	streams                atomic.Pointer[Streams]     // nil unless servers share streams
+	streams                atomic.Pointer[Streams]     // nil unless JetStream is clustered
 
 	// server describes this server in what it publishes itself; nil without
 	// a system account, and then nothing is traced. [T-21]

@@ -62,9 +62,8 @@ func (p *Publisher) StartBurst(m *Msg, lead []byte) {
 	b.headers, b.plain = m.HdrLen > 0, m.QueuesOnly
 }
 
-// extendBurst adds the messages at the front of buf that continue the burst, and returns
-// their length. Messages with a reply subject are published singly: the sender may need
-// a "no responders" answer.
+// extendBurst adds the messages at the front of buf that continue the burst, and returns their length.
+// Messages with a reply subject are published singly: the sender may need a "no responders" response.
 func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	if p.publishState == nil || p.burst.lead == nil {
 		return 0

@@ -79,8 +79,8 @@ func (p *Publisher) sendTogether(t *linkTarget) bool {
 }
 
 // fitsPayloadLimit reports whether the other server of a link surely accepts the size of each buffered
-// message. Mostly it would accept all of them in one. Otherwise each is judged with the few bytes that
-// frame it, so one that is just below the limit is left to the exact check of a single delivery.
+// message. Mostly it would accept all of them in one. Otherwise each is measured together with the few bytes
+// that frame it, so one that is just below the limit is left to the exact check of a single delivery.
 func (b *burst) fitsPayloadLimit(c *Conn) bool {
 	if c.acceptsPayload(b.size) {
 		return true

@@ -21,11 +21,11 @@ type Conn struct {
 	start         time.Time
 	style         LinkStyle // of control lines; nil for clients
 	format        Format    // of messages for clients
-	ownFormat     bool      // it is not that of NATS
+	ownFormat     bool      // the format is not that of NATS
 	nonce         string    // for the peer to sign; empty for none
 	tlsFirst      bool      // TLS began before INFO
-	remoteAccount string    // another server's name of the account, if it is another; see SetRemoteAccount
-	startWriter   func()    // writeLoop, bound once: starting it allocates nothing of ours
+	remoteAccount string    // the other server's name for the account, if it differs; see SetRemoteAccount
+	startWriter   func()    // writeLoop as a bound method, so that starting it allocates no closure
 
 	// Set before Serve, and later only by WrapTransport. Read by the read loop, by the flushing
 	// goroutine, and by others under mu.

@@ -10,7 +10,7 @@
 // # Words
 //
 //	account       an isolated subject space
-//	interest      the subscriptions of an account, and what links are told of it
+//	interest      the subscriptions of an account, and what links announce of it
 //	publisher     whoever produces messages: a read loop, a stream, the system
 //	frame         one message on a publisher's stack; an import pushes a second
 //	batch         what one read from a socket yields; flushed once at its end

@@ -2,7 +2,7 @@ package core
 
 import "time"
 
-// ResponseType is how many answers a service sends to a request.
+// ResponseType is how many responses a service sends to a request.
 type ResponseType uint8
 
 // The response types. A stream or chunked response ends with an empty message.
@@ -29,8 +29,7 @@ type Export struct {
 	Service  bool     // else a stream
 	Approved []string // the only accounts that may import it; nil for all
 	Response ResponseType
-	// Threshold is the time within which an answer is expected; 0 means two
-	// minutes.
+	// Threshold is the time within which a response is expected; 0 means two minutes.
 	Threshold time.Duration
 	// AllowTrace lets a trace continue into this service. [T-44]
 	AllowTrace bool

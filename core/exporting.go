@@ -10,9 +10,8 @@ import (
 // Exporter exports traced messages as spans. It is called on the goroutines of publishers
 // and must not block. [O-32]
 type Exporter interface {
-	// Admit reports whether a message of an account may be exported, which is decided
-	// before any copy of it leaves. announced says that another server of this system has
-	// admitted it already. [O-6]
+	// Admit reports whether a message of an account may be exported, which is decided before any copy of it
+	// leaves. announced means that another server of this system has admitted it already. [O-6]
 	Admit(account string, announced bool) bool
 	// Adhoc reports whether messages without a trace context begin a trace. [O-5]
 	Adhoc() bool
@@ -67,8 +66,8 @@ func (c *Conn) AdmitExport(acc *Account, reply []byte, h *trace.Headers) *trace.
 // credentials can run a leafnode.
 func (c *Conn) isOwnServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
-// dropAnnouncement removes the announcement from a client's or leafnode's message that this server
-// has not admitted: the servers behind it would take it as admitted. [O-6]
+// dropAnnouncement removes the announcement from a client's or leafnode's message that this server has not
+// admitted: the servers downstream would take it as admitted. [O-6]
 func (c *Conn) dropAnnouncement(m *Msg) {
 	if c.broker.exporting.Load() == nil || c.isOwnServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
@@ -107,8 +106,8 @@ func (p *Publisher) pushHop(m *Msg, hop string) *Msg {
 	return n
 }
 
-// endTraceHeader returns a header block for where a trace ends: servers behind this one
-// neither trace the message nor export spans for it. [T-43] [O-8]
+// endTraceHeader returns a header block for where a trace ends: servers downstream neither trace the message
+// nor export spans for it. [T-43] [O-8]
 func endTraceHeader(hdr []byte) []byte {
 	if bytes.Contains(hdr, []byte(trace.ParentHeader)) {
 		hdr = protocol.AppendWithoutHeader(nil, hdr, trace.ParentHeader)
@@ -116,8 +115,8 @@ func endTraceHeader(hdr []byte) []byte {
 	return protocol.AppendWithHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
 }
 
-// exportTrace hands the trace of a message that was admitted to the exporter, and reports
-// whether it did. server is nil without a system account.
+// exportTrace passes the trace of a message that was admitted to the exporter, and reports whether it did.
+// server is nil without a system account.
 func (p *Publisher) exportTrace(server *trace.Server, r *trace.Recorder) bool {
 	x := p.broker.exporting.Load()
 	if r.Export() == nil || x == nil {

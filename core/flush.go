@@ -53,9 +53,9 @@ func (p *Publisher) batchStart() int64 {
 // flush writes what is queued, or starts a goroutine that does. With inline it tries the
 // socket first, without ever waiting for it, and leaves the rest to that goroutine.
 //
-// If another goroutine is writing already, it goes on until nothing is queued, so there
-// is nothing to do. now is the approximate time, for the connection's last activity. flush
-// reports whether more than maxBacklog is left to write.
+// If another goroutine is writing already, it continues until nothing is queued, so there is nothing to do.
+// now is the approximate time, for the connection's last activity. flush reports whether more than maxBacklog
+// is left to write.
 func (c *Conn) flush(inline bool, now int64) (behind bool) {
 	o := &c.outbound
 	o.mu.Lock()
@@ -93,9 +93,9 @@ func (o *Outbound) endFlushLocked() {
 // deadline.
 const defaultDrainTimeout = 10 * time.Second
 
-// drain waits until what is queued is written or cannot be, at most one write
-// deadline for all of it: a peer must not keep its connection from ending by
-// taking its time. Nothing more is queued from now on. [client.md 8]
+// drain waits until what is queued is written or cannot be, at most one write deadline for all of it: a peer
+// must not keep its connection from ending by reading slowly. Nothing more is queued from now on.
+// [client.md 8]
 func (c *Conn) drain(nc net.Conn) {
 	most := time.Duration(c.writeDeadline.Load())
 	if most <= 0 {
@@ -103,7 +103,7 @@ func (c *Conn) drain(nc net.Conn) {
 	}
 	by := time.Now().Add(most)
 	c.drainBy.Store(by.UnixNano())
-	if err := nc.SetWriteDeadline(by); err != nil { // for a write under way
+	if err := nc.SetWriteDeadline(by); err != nil { // for a write in progress
 		c.broker.log.Debugf("%s - Write deadline: %v", c, err)
 	}
 	o := &c.outbound
@@ -126,9 +126,8 @@ func (c *Conn) drain(nc net.Conn) {
 	}
 }
 
-// tryWriteLocked hands blocks to the socket until nothing is queued, which is
-// when it returns true, or the socket takes no more. The lock is given up
-// around each write.
+// tryWriteLocked writes blocks without blocking, until the queue is empty or the socket is full. It reports
+// whether the queue is empty. The lock is released around each write.
 func (c *Conn) tryWriteLocked() bool {
 	o := &c.outbound
 	for {
@@ -167,8 +166,7 @@ func (c *Conn) writeLoop() {
 	}
 }
 
-// writeAllLocked writes blocks until nothing is queued. The lock is given up
-// around each write.
+// writeAllLocked writes blocks until nothing is queued. The lock is released around each write.
 func (c *Conn) writeAllLocked() error {
 	o := &c.outbound
 	for {

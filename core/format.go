@@ -15,8 +15,8 @@ type Format func(dst, subject []byte, sid string, reply []byte, m *Msg, headers 
 // maxFormatBytes bounds what a format writes besides the texts that it is given.
 const maxFormatBytes = 16
 
-// SetFormat replaces the format of MSG and HMSG, for clients of another protocol.
-// Before anything is subscribed.
+// SetFormat replaces the format of MSG and HMSG, for clients of another protocol. Call it before anything is
+// subscribed.
 func (c *Conn) SetFormat(f Format) { c.format, c.ownFormat = f, true }
 
 // formatMsg writes MSG and HMSG. A client without headers gets the payload only. [P-11]

@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// forwardReply sends a reply to a request from another cluster to that cluster only; done
-// says that m was one. A server without gateways sends it to its hubs. [gateway.md 8.3]
+// forwardReply sends a reply to a request from another cluster to that cluster only; done reports whether m
+// was such a reply. A server without gateways sends it to its hubs. [gateway.md 8.3]
 func (p *Publisher) forwardReply(m *Msg) (done, delivered bool) {
 	switch c := p.conn; {
 	case IsGatewayReply(m.Subject):
@@ -53,9 +53,8 @@ func (p *Publisher) ForwardTo(c *Conn, m *Msg, reply []byte) bool {
 	return p.sendToLinks(first, m)
 }
 
-// HasRecentSubscription reports whether a client or leafnode of this server has subscribed
-// to a subject within the time given: other clusters may not know of that subscription yet
-// when they answer. [G-26]
+// HasRecentSubscription reports whether a client or leafnode of this server has subscribed to a subject within
+// the time given: other clusters may not know of that subscription yet when they respond. [G-26]
 func (p *Publisher) HasRecentSubscription(acc *Account, subject []byte, within time.Duration) bool {
 	r := p.match(acc, subject)
 	since := time.Now().Add(-within).UnixNano()

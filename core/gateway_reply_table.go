@@ -1,5 +1,3 @@
-// Package gatewayreply knows the reply subjects that come from other clusters, and what
-// a client was shown of them.
 package core
 
 import (
@@ -12,16 +10,15 @@ import (
 
 // Hot path.
 
-// gatewayReplyPrefix begins the reply subjects that come from other clusters:
-// "_GR_.CCCCCC.SSSSSS." stands before the requester's own and says which cluster
-// and which server of it the answer goes to. [gateway.md 8.2]
+// gatewayReplyPrefix begins the reply subjects that come from other clusters: "_GR_.CCCCCC.SSSSSS." precedes
+// the requester's own reply subject, and names the cluster and the server that the response goes to.
+// [gateway.md 8.2]
 const (
 	gatewayReplyPrefix      = protocol.GatewayReplyPrefix
 	gatewayReplyPrefixBytes = len(gatewayReplyPrefix + "CCCCCC.SSSSSS.")
 )
 
-// GatewayReplyLifetime is how long an answer finds its way back by the subject of the request's
-// reply. [G-26] [G-32]
+// GatewayReplyLifetime is how long the prefix of a mapped reply is remembered for the response. [G-26] [G-32]
 const GatewayReplyLifetime = 2 * time.Second
 
 // IsGatewayReply reports whether a subject is the mapped reply of another cluster.
@@ -37,8 +34,8 @@ func SplitGatewayReply(s []byte) (cluster, server, plain []byte) {
 	return s[n : n+6], s[n+7 : n+13], s[gatewayReplyPrefixBytes:]
 }
 
-// PlainReply returns the subject that users see of a message: without what clusters put
-// before a reply. Permissions are about that.
+// PlainReply returns a subject without the gateway reply prefix. That is what users see, and what permissions
+// apply to.
 func PlainReply(subject []byte) []byte {
 	if IsGatewayReply(subject) {
 		return subject[gatewayReplyPrefixBytes:]
@@ -46,10 +43,9 @@ func PlainReply(subject []byte) []byte {
 	return subject
 }
 
-// gatewayReplies are the replies of other clusters that a client was shown without
-// their prefix.
+// gatewayReplies holds the mapped replies that were delivered to a client without their prefix.
 type gatewayReplies struct {
-	any   atomic.Bool // looked at before each publish
+	any   atomic.Bool // checked before each publish
 	mu    sync.Mutex  // guards the fields below
 	full  map[string]mappedReply
 	swept time.Time
@@ -60,11 +56,11 @@ type mappedReply struct {
 	expires time.Time
 }
 
-// Any reports whether there may be one.
+// Any reports whether the table may have an entry.
 func (a *gatewayReplies) Any() bool { return a.any.Load() }
 
-// Remember takes the prefix from a reply and keeps it for the answer. The latest
-// of the same name wins. [G-27]
+// Remember strips the prefix from a reply subject and keeps it for the response. For equal subjects the latest
+// wins. [G-27]
 func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
 	_, _, plain = SplitGatewayReply(reply)
 	full := string(reply)
@@ -93,7 +89,7 @@ func (a *gatewayReplies) Find(subject []byte) string {
 	return r.subject
 }
 
-// sweepLocked forgets what is too old now and then.
+// sweepLocked occasionally removes expired entries.
 func (a *gatewayReplies) sweepLocked(now time.Time) {
 	if now.Sub(a.swept) < GatewayReplyLifetime {
 		return

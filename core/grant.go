@@ -32,7 +32,7 @@ type Grant struct {
 // UserToken is the part of a user's JWT that monitoring shows.
 type UserToken struct {
 	JWT    string // empty for a bearer token, and where an authorization service made the user
-	Issuer string // the account's public key, or a signing key of its
+	Issuer string // the account's public key, or one of its signing keys
 	Tags   []string
 }
 
@@ -106,9 +106,8 @@ func (c *Conn) stopExpiryLocked() {
 	}
 }
 
-// Regrant replaces the permissions of a live connection and removes the
-// subscriptions that they no longer allow, telling the peer of each. The
-// account stays the same. [P-19]
+// Regrant replaces the permissions of a live connection and removes the subscriptions that they no longer
+// allow, with an error to the peer for each. The account stays the same. [P-19]
 func (c *Conn) Regrant(g *Grant) {
 	c.setGrant(g)
 	for _, s := range c.Subscriptions() {

@@ -140,8 +140,7 @@ func TestAccountConnectionLimit(t *testing.T) {
 	}
 }
 
-// More subscriptions than allowed are refused, and those that go make room.
-//
+// More subscriptions than allowed are refused, and unsubscribing frees a slot.
 func TestSubscriptionLimit(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")

@@ -10,7 +10,7 @@ import (
 // Code that runs under a guard releases its locks with defer, unless it only reads or sets fields
 // while it holds them.
 
-// ErrInternal is what a requester is told of a panic. The details are in the log only.
+// ErrInternal is the error that a requester gets after a panic. The details are in the log only.
 var ErrInternal = errors.New("internal error, see the server's log")
 
 // PanicPrefix begins the line that a recovered panic is logged with.
@@ -30,7 +30,7 @@ func (p *Publisher) Guard(what, subject string, f func()) (err error) {
 	return nil
 }
 
-// guarded returns a handler that does not take a message over which h panics. Hot path.
+// guarded wraps h so that a panic is recovered, and the message counts as not taken. Hot path.
 func guarded(h MsgHandler) MsgHandler {
 	return func(p *Publisher, s *Subscription, m *Msg) bool {
 		var err error
@@ -39,7 +39,7 @@ func guarded(h MsgHandler) MsgHandler {
 	}
 }
 
-// stackPosition is how far a publisher's stacks are filled.
+// stackPosition records the depths of a publisher's stacks.
 type stackPosition struct{ frames, links, queues int }
 
 func (p *Publisher) position() stackPosition {

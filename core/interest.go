@@ -54,8 +54,7 @@ func (a *Account) setWeight(s *Subscription, weight int32) {
 	}
 }
 
-// reportInterestLocked notifies the observers that by more members hold a subscription,
-// or fewer if by is negative.
+// reportInterestLocked notifies the observers that a subscription's member count has changed by by.
 func (a *Account) reportInterestLocked(s *Subscription, by int32) {
 	if s.queue != "" && s.conn != nil && s.conn.Kind().IsLink() {
 		a.remoteMembers.Add(int64(by))

@@ -48,12 +48,12 @@ func (k Kind) Wire() trace.Kind { return kindInfo[k].wire }
 // whatever number of subscriptions the other server holds.
 func (k Kind) IsLink() bool { return kindInfo[k].link }
 
-// IsClient reports whether k is a client: the one kind whose publishes are
-// sampled, refused with -ERR and answered with no-responders.
+// IsClient reports whether k is a client: the one kind whose publishes are sampled, refused with -ERR and that
+// gets no-responders.
 func (k Kind) IsClient() bool { return k == KindClient }
 
-// IsRoute reports whether the peer is another server of the cluster: an answer to
-// another cluster that came by one goes no further on routes. [gateway.md 8.3]
+// IsRoute reports whether the peer is another server of the cluster: a response for another cluster that came
+// by a route is not sent to another route. [gateway.md 8.3]
 func (k Kind) IsRoute() bool { return k == KindRoute }
 
 // IsGateway reports whether the peer is a server of another cluster.

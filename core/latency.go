@@ -29,13 +29,13 @@ type Measurement struct {
 	Exporter      *Account
 	Requester     string          // JSON, as sent to the service
 	RequesterRTT  time.Duration   // 0 when it is not known
-	Header        []SampledHeader // by which the request asked to be measured
+	Header        []SampledHeader // the headers by which the request asked to be measured
 	Start         time.Time       // when the requester sent the request
 	Status        LatencyStatus
 	Responder     *Conn         // nil unless a client of this server answered
-	RemoteRequest string        // the reply subject by which another server knows the request that it answered
+	RemoteRequest string        // the reply subject under which the responder's server knows the request
 	ServiceTime   time.Duration // with the responder's round trip
-	Total         time.Duration // since Start; 0 without an answer
+	Total         time.Duration // since Start; 0 without a response
 
 	sent          time.Time // when the service was sent the request
 	replyInterest bool      // somebody subscribed to the reply subject
@@ -69,14 +69,13 @@ func (im *ServiceImport) measure(p *Publisher, n, m *Msg) *Measurement {
 	return ms
 }
 
-// finish completes a measurement without an answer and reports it.
+// finish completes a measurement without a response and reports it.
 func (ms *Measurement) finish(b *Broker, status LatencyStatus) {
 	ms.Status = status
 	b.latencies.Measured(ms)
 }
 
-// finishAnswered completes the measurement with an answer; delivered says whether the
-// requester got it.
+// finishAnswered completes the measurement with a response; delivered is whether the requester got it.
 func (ms *Measurement) finishAnswered(p *Publisher, m *Msg, delivered bool) {
 	if ms.replyInterest && !delivered {
 		ms.finish(p.broker, LatencyRequesterGone)

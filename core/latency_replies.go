@@ -7,19 +7,18 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// latencyReplies counts the measured requests of an account's users that have no answer yet, by
-// the subject that it is to go to: when a requester leaves, the service is notified at
-// once.
+// latencyReplies counts the measured requests of an account's users that have no response yet, by reply
+// subject: when a requester leaves, the service is notified at once.
 type latencyReplies struct {
-	any     atomic.Bool // looked at whenever a subscription ends
+	any     atomic.Bool // checked whenever a subscription ends
 	mu      sync.Mutex  // guards the field below
 	replies map[string]int
 }
 
-// Any reports whether there is one.
+// Any reports whether any request is counted.
 func (a *latencyReplies) Any() bool { return a.any.Load() }
 
-// Add counts a request that waits for an answer.
+// Add counts a request that waits for a response.
 func (a *latencyReplies) Add(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -40,7 +39,7 @@ func (a *latencyReplies) Remove(reply []byte) {
 	a.any.Store(len(a.replies) > 0)
 }
 
-// Matches reports whether somebody who subscribed to a pattern waits for an answer.
+// Matches reports whether a pattern matches the reply subject of a counted request.
 func (a *latencyReplies) Matches(pattern string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,5 +1,3 @@
-// Package measured keeps track of requests to services whose latency is measured, until
-// they are answered.
 package core
 
 import (
@@ -9,26 +7,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// latencyMark ends the reply subjects of requests that are measured. Before it stands
-// the name of the server that does so: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
+// latencyMark ends the reply subjects of requests that are measured. The name of the measuring server precedes
+// it: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
 const latencyMark = ".T"
 
 const latencyReplyPrefix = protocol.ServiceReplyPrefix
 
-// isLatencyReply reports whether a reply subject asks for the time that its answer takes.
+// isLatencyReply reports whether a reply subject belongs to a measured request.
 func isLatencyReply(reply []byte) bool {
 	return len(reply) > len(latencyReplyPrefix)+len(latencyMark) && string(reply[len(reply)-len(latencyMark):]) == latencyMark && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
 
-// requestTimes are when a client was sent the requests of other servers that it has not answered
-// yet.
+// requestTimes records when a client was sent the requests that other servers measure, until it responds.
 type requestTimes struct {
 	mu      sync.Mutex
 	started map[string]time.Time // by reply subject
 }
 
-// Requests that are not answered are forgotten after requestTimeLifetime, when there are as
-// many as maxRequestTimes. More than that are not timed.
+// When there are maxRequestTimes entries, those older than requestTimeLifetime are removed. If none is that
+// old, further requests are not timed.
 const (
 	requestTimeLifetime = 2 * time.Minute
 	maxRequestTimes     = 4096

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// How many requests of a client are timed at once is limited, and those that are
-// never answered make room.
+// How many requests of a client are timed at once is limited, and those that are never answered are evicted.
 func TestTimesAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c requestTimes

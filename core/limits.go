@@ -13,9 +13,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// A server closes a link over one line or payload that is too long, and all users of the link
-// would suffer for one. So nothing is written to a link that the other server is known to refuse:
-// the message or subscription is left out instead. [P-2] [P-9]
+// A server closes a link over one line or payload that is too long, and all users of the link would suffer for
+// one user's message. So nothing is written to a link that the other server is known to refuse: the message or
+// subscription is left out instead. [P-2] [P-9]
 
 // defaultMaxPayload is max_payload until the owner sets another, in bytes. [C-9]
 const defaultMaxPayload = 1 << 20

@@ -39,7 +39,7 @@ type Msg struct {
 	Trace *trace.Recorder
 
 	marks
-	position Position // if role says so
+	position Position // valid if role is set
 
 	// Set by imports: the import that pushed the frame, the first one of a chain
 	// with the original message, the trace destination if it is not the recorder's,
@@ -52,7 +52,7 @@ type Msg struct {
 	frameMemory
 }
 
-// marks are what other servers are told about a message beside its bytes. Most messages have none.
+// marks are the metadata that other servers get along with a message. Most messages have none.
 type marks struct {
 	intent Intent // limits the reserved subjects that the message reaches
 	role   positionRole
@@ -78,8 +78,8 @@ func (m *Msg) Payload() []byte { return m.Wire[m.HdrLen : len(m.Wire)-len(crlf)]
 
 const crlf = "\r\n"
 
-// ReplaceHeader puts another header block before the payload. The message is
-// copied to memory of its frame: the read buffer has no room for it.
+// ReplaceHeader puts another header block before the payload. The message is copied to memory of its frame:
+// the read buffer has no space for it.
 func (m *Msg) ReplaceHeader(hdr []byte) { m.setWire(hdr, m.Payload()) }
 
 // SetRequestInfo replaces the value of the header that describes the requester.
@@ -106,6 +106,6 @@ func (m *Msg) appendPayload(payload []byte) {
 	m.sizes = appendInt(m.sizes, m.Size())
 	m.HdrText, m.SizeText = m.sizes[:n:n], m.sizes[n:]
 	if m.HdrLen == 0 {
-		m.HdrText = nil // or links would say HMSG
+		m.HdrText = nil // or links would send HMSG
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// OpHandler takes the operations that a NATS peer sends.
+// OpHandler handles the operations that a NATS peer sends.
 type OpHandler interface {
 	// HandleOp processes one operation on the connection's read loop. What
 	// the parser's fields point to is valid until it returns. An error that

@@ -32,8 +32,7 @@ type Outbound struct {
 	mu    sync.Mutex
 	flags uint8
 
-	// blocks are full and wait in order; tail is topped up behind them. All
-	// are pooled.
+	// blocks are full and wait in order; tail is being filled after them. All are pooled.
 	blocks queue.Deque[block]
 	tail   []byte
 	// lastSent is the length of the block sent last.
@@ -68,8 +67,8 @@ func (o *Outbound) setLimit(maxPending int64) {
 	o.mu.Unlock()
 }
 
-// reserveLocked returns the tail with room for need more bytes, at most one block; commitLocked
-// continues in further blocks.
+// reserveLocked returns the tail with space for need more bytes, at most one block; commitLocked continues in
+// further blocks.
 func (o *Outbound) reserveLocked(need int) []byte {
 	if free := cap(o.tail) - len(o.tail); need <= free {
 		return o.tail
@@ -77,9 +76,9 @@ func (o *Outbound) reserveLocked(need int) []byte {
 	return o.growLocked(need)
 }
 
-// growLocked makes room behind what is queued: a small tail becomes a larger
-// one, a full one is followed by an empty one. A new tail starts as large as
-// the last one that was sent, so a busy connection does not grow it each time.
+// growLocked makes space at the end of the queue: a small tail becomes a larger one, a full one is followed by
+// an empty one. A new tail starts as large as the last one that was sent, so a busy connection does not grow
+// it each time.
 func (o *Outbound) growLocked(need int) []byte {
 	switch {
 	case o.tail == nil:
@@ -141,9 +140,8 @@ func (o *Outbound) releaseLocked(b []byte) {
 	bufpool.Put(b)
 }
 
-// wroteLocked accounts for n bytes that the socket took, and lets producers go on
-// when the connection has caught up. pending is 0 already if the queue was discarded
-// during the write.
+// wroteLocked accounts for n bytes that the socket took, and lets producers continue when the connection has
+// caught up. pending is 0 already if the queue was discarded during the write.
 func (o *Outbound) wroteLocked(n int) {
 	o.pending = max(o.pending-int64(n), 0)
 	if o.flags&outSlow != 0 && o.pending <= o.slowAt {

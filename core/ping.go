@@ -155,13 +155,13 @@ func (c *Conn) Probe() <-chan struct{} {
 	return done
 }
 
-// EstimateRTT is called when the peer has answered INFO: the time that took serves as
-// the round trip until a PING has measured it.
+// EstimateRTT is called when the peer has responded to INFO: the time that took serves as the round trip until
+// a PING has measured it.
 func (c *Conn) EstimateRTT() {
 	c.rtt.CompareAndSwap(0, max(int64(time.Since(c.start)), 1))
 }
 
-// NotePong records the answer to a PING.
+// NotePong records a PONG.
 func (c *Conn) NotePong() {
 	p := &c.ping
 	p.mu.Lock()
@@ -179,7 +179,7 @@ func (c *Conn) NotePong() {
 	p.mu.Unlock()
 }
 
-// AnswerPing answers a PING from the peer, which also shows that it is alive.
+// AnswerPing responds to a PING from the peer, which also shows that it is alive.
 func (c *Conn) AnswerPing() {
 	p := &c.ping
 	p.mu.Lock()
@@ -191,8 +191,8 @@ func (c *Conn) AnswerPing() {
 // RTT returns the round trip measured last, 0 when none was.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
 
-// AwaitRoutes waits, up to patience, for a round trip on every route. After it the other servers know
-// of all earlier subscriptions here, and what they had sent before has been published here. [JC-40]
+// AwaitRoutes waits, up to timeout, for a round trip on every route. After it the other servers know of all
+// earlier subscriptions here, and what they had sent before has been published here. [JC-40]
 func (b *Broker) AwaitRoutes(patience time.Duration) { b.AwaitRoutesTo("", patience) }
 
 // AwaitRoutesTo is AwaitRoutes for the routes to the server with a name, "" for all.

@@ -128,8 +128,7 @@ func TestPingQuietPeersOnly(t *testing.T) {
 	})
 }
 
-// A round trip is measured anew once an hour though the peer shows life.
-// [client.md 8]
+// A round trip is measured again once an hour, even if the peer is active. [client.md 8]
 func TestPingMeasuresHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := serve(t)

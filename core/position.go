@@ -11,12 +11,12 @@ import (
 	"sync"
 )
 
-// A direct get may be answered by any replica, and must not miss what was acknowledged to its
-// connection. So the acknowledgement of a write carries the stream's position, the server of the
-// connection remembers it, and the connection's direct gets carry it to the replica. [JC-83]
+// A direct get may be served by any replica, and must not miss what was acknowledged to its connection. So the
+// acknowledgement of a write carries the stream's position, the server of the connection remembers it, and the
+// connection's direct gets carry it to the replica. [JC-83]
 //
-// Noting writes as they are published would need no mark on acknowledgements. But that costs every
-// request a lookup, and cannot tell when a write that is under way has ended.
+// Noting writes as they are published would need no mark on acknowledgements. But that costs every request a
+// lookup, and cannot tell when a write that is in progress has ended.
 
 // Position is a point in the history of a stream. The zero value is none.
 type Position struct {
@@ -33,8 +33,8 @@ func (a Position) Before(b Position) bool {
 	return a.Created < b.Created || a.Created == b.Created && a.Index < b.Index
 }
 
-// StreamKey returns what stands for a stream's name in a Position. The hash is a strong one because a
-// connection may use the streams of several accounts, which choose their names.
+// StreamKey returns the key for a stream's name in a Position. The hash is a strong one because a connection
+// may use the streams of several accounts, which choose their names.
 func StreamKey(account string, stream []byte) uint64 {
 	var buf [128]byte
 	sum := sha256.Sum256(append(append(append(buf[:0], stream...), '.'), account...))
@@ -58,8 +58,8 @@ func (m *Msg) NeededPosition() Position {
 	return m.position
 }
 
-// PublishAck is PublishFor for the acknowledgement of a write. Those who get it read from at on,
-// unless that is zero.
+// PublishAck is PublishFor for the acknowledgement of a write. Its receivers' later direct gets see at least
+// the position at, unless that is zero.
 func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject, header, payload []byte) bool {
 	m := p.Push()
 	if m == nil {
@@ -78,8 +78,8 @@ func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject
 }
 
 // NoteWritten makes the clients and leafnodes that m is about to reach remember its position, if it
-// acknowledges a write. Call it before Publish whenever such a message has a new subject: a test in
-// deliver would cost every message.
+// acknowledges a write. Call it before Publish whenever such a message has a new subject: a check in deliver
+// would cost every message.
 func (p *Publisher) NoteWritten(m *Msg) {
 	if m.role != positionWritten || m.Account == nil || IsGatewayReply(m.Subject) {
 		return

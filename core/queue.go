@@ -46,9 +46,8 @@ type refusal struct {
 	by  *Conn
 }
 
-// offerGroup tries the members from a random one on until one takes m: each
-// gets its share, and one that is closed, denied or its own publisher is
-// passed over. All of them are this server's own. [P-16]
+// offerGroup tries the members from a random one on until one takes m: each gets its share, and one that is
+// closed, denied or its own publisher is skipped. All of them are this server's own. [P-16]
 func (p *Publisher) offerGroup(members []*Subscription, m *Msg) bool {
 	n := len(members)
 	at := 0
@@ -149,8 +148,8 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
 }
 
-// offerFrom begins at the member that a random draw selects and goes on until one takes m.
-// Its results are those of offerWeighted.
+// offerFrom begins at the member that a random draw selects and continues until one takes m. Its results are
+// those of offerWeighted.
 func (p *Publisher) offerFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {

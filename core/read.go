@@ -22,8 +22,8 @@ const (
 	shrinkAfter = 8
 )
 
-// Serve reads and processes what the peer sends until the connection ends, and
-// cleans up behind it. It runs on the caller's goroutine.
+// Serve reads and processes what the peer sends until the connection ends, and cleans up after it. It runs on
+// the caller's goroutine.
 func (c *Conn) Serve() {
 	c.readLoop()
 	c.teardown()
@@ -68,8 +68,8 @@ func shrinkCount(small, have, size int) int {
 	return 0
 }
 
-// nextReadSize returns how large the buffer should be. have bytes stay in it, the
-// last read gave n, and the operation in hand needs need more.
+// nextReadSize returns how large the buffer should be. have bytes stay in it, the last read gave n, and the
+// operation in progress needs need more.
 func nextReadSize(size, have, n, need, small int) int {
 	switch {
 	case have+need > size:
@@ -86,8 +86,8 @@ func nextReadSize(size, have, n, need, small int) int {
 	return size
 }
 
-// resize moves the first have bytes of buf to a buffer of want bytes, or of all that the
-// pool gave, up to maxRead.
+// resize moves the first have bytes of buf to a buffer of want bytes, or of the pooled block's whole capacity,
+// up to maxRead.
 func resize(buf []byte, have, want int) []byte {
 	next := bufpool.Get(want)
 	next = next[:max(want, min(cap(next), maxRead))]

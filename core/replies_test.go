@@ -27,9 +27,8 @@ func request(from, m *member, reply string) {
 	m.got()
 }
 
-// How often a message may be answered: once by default, as often as allowed,
-// without end when negative; each message counts anew, and nothing else may be
-// published. [P-19]
+// How often a message may be answered: once by default, as often as allowed, without end when negative; each
+// message counts separately, and nothing else may be published. [P-19]
 func TestResponsesMax(t *testing.T) {
 	for _, row := range []struct{ max, want int }{{0, 1}, {1, 1}, {2, 2}, {-1, 10}} {
 		b := newBench(t)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TimedAnswer is how long a client of this server took to answer a request that another
-// server measures.
+// TimedAnswer is the time that a client of this server took to respond to a request that another server
+// measures.
 type TimedAnswer struct {
 	Account   *Account
 	Request   string // its reply subject
@@ -27,8 +27,7 @@ func (c *Conn) noteRequestTime(reply []byte) {
 	t.Begin(reply)
 }
 
-// reportAnswerTime reports how long the client took, if m answers a request that is
-// timed.
+// reportAnswerTime reports how long the client took, if m is the response to a timed request.
 func (c *Conn) reportAnswerTime(t *requestTimes, m *Msg) {
 	if !isLatencyReply(m.Subject) {
 		return

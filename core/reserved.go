@@ -48,7 +48,7 @@ const (
 	classRequest                     // JetStream API requests, acknowledgements and system requests
 	classSourcing                    // the API requests that mirrors and sources need
 	classFlowControl                 // responses to the flow control of consumers and snapshots
-	classServerEvent                 // what servers tell each other, and system users may read
+	classServerEvent                 // events that servers send each other, and that system users may read
 	classServerResponse              // the connection counts that a server has asked the others for
 	classReplication                 // Raft messages and requests between servers
 )
@@ -125,7 +125,7 @@ func classifyJetStream(s []byte) subjectClass {
 	return classRequest
 }
 
-// sourcingRequests are the beginnings of the API requests in classSourcing.
+// sourcingRequests are the prefixes of the API requests in classSourcing.
 var sourcingRequests = [...]string{"CONSUMER.CREATE.", "CONSUMER.RESET.", "CONSUMER.INFO.", "CONSUMER.DELETE.", "STREAM.INFO."}
 
 // ForServersOnly reports whether no client may publish to a subject, whatever its permissions.
@@ -181,9 +181,9 @@ func (a *Account) privatePrefix(s []byte) string {
 	return ""
 }
 
-// publishPrivate delivers m to this server's handlers and to other servers, but to no client and
-// no importing account. Interest that does not name the prefix stands for some client's wildcard,
-// and is passed over too: the server that has this client may be an older one.
+// publishPrivate delivers m to this server's handlers and to other servers, but to no client and no importing
+// account. Interest that does not name the prefix stands for some client's wildcard, and is skipped too: the
+// server that has this client may be an older one.
 func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
 	dropped, first := p.dropped, len(p.links)
 	for _, sub := range p.match(m.Account, m.Subject).Plain {

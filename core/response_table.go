@@ -11,19 +11,18 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// responseTable holds the answers that an exporting account is waiting for. The token
-// that identifies an answer also gives its index: its number modulo the size of the
-// table. The rest of the token is random, so that nobody can guess one from others.
-// When the table doubles, each entry moves to one of two indexes that no other can have.
+// responseTable holds the responses that an exporting account is waiting for. The token that identifies a
+// response also gives its index: its number modulo the size of the table. The rest of the token is random, so
+// that nobody can guess one from others. When the table doubles, each entry moves to one of two indexes that
+// no other can have.
 //
-// A map took twice the time: a request and its answer are mostly handled by different
-// processors, so what matters is how much memory both touch. Places are taken in turn,
-// so that the next one is near.
+// A map took twice the time: a request and its response are mostly handled by different processors, so what
+// matters is how much memory both touch. Places are used in sequence, so that the next one is near.
 type responseTable struct {
 	// Immutable after construction.
 	account       *Account
 	prefix        []byte // "_R_.XXXXXX."
-	lookupSubject []byte // stands for all answers where their receivers are looked up
+	lookupSubject []byte // stands for all responses when their receivers are looked up
 	began         time.Time
 
 	mu        sync.Mutex // guards the fields below
@@ -34,22 +33,22 @@ type responseTable struct {
 	timerDue  time.Duration // since began; 0 when the timer is not set
 }
 
-// response is one entry: it waits for the answers to a request, or for the traces of the
-// servers behind an import. It takes two cache lines.
+// response is one entry: it waits for the responses to a request, or for the traces of the servers behind an
+// import. It takes two cache lines.
 type response struct {
 	id      token.Token     // 0 for a free place
 	expires time.Duration   // since the table began
 	im      *ServiceImport  // by which the request came
 	extras  *responseExtras // nil for nearly all
 	length  uint8
-	reply   [95]byte // the subject to which the requester wants the answer
+	reply   [95]byte // the requester's reply subject
 }
 
 // responseExtras is what only few responses need.
 type responseExtras struct {
 	reply       []byte         // a subject too long for response.reply
 	measurement *Measurement   // nil unless the request is measured
-	returns     *trace.Returns // counts the traces that come back; nil if it waits for answers
+	returns     *trace.Returns // counts the traces that come back; nil if it waits for responses
 }
 
 // subject returns the requester's reply subject.
@@ -63,8 +62,8 @@ func (r *response) subject() []byte {
 // minPlaces is the size of the smallest table.
 const minPlaces = 16
 
-// expect adds an entry for answers that go to a reply subject in the importing account,
-// and returns their token. more may be nil.
+// expect adds an entry for responses that go to a reply subject in the importing account, and returns their
+// token. more may be nil.
 func (t *responseTable) expect(p *Publisher, im *ServiceImport, reply []byte, more *responseExtras) token.Token {
 	now := p.now().Sub(t.began)
 	expires := now + im.Export.threshold()
@@ -166,9 +165,9 @@ func (t *responseTable) measuredFor(requester *Account) map[token.Token][]byte {
 	return found
 }
 
-// lookup returns the import that a request came through, and the requester's reply subject appended
-// to dst. It removes the entry after the last answer: the only one, or an empty message without
-// headers at the end of a stream.
+// lookup returns the import that a request came through, and the requester's reply subject appended to dst. It
+// removes the entry after the last response: the only one, or an empty message without headers at the end of a
+// stream.
 func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, more *responseExtras) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -190,9 +189,8 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	return im, reply, more
 }
 
-// armLocked sets the timer to when a response expires. Nearly every answer arrives
-// long before that, so it is cheaper to let the timer find nothing than to reset it
-// for each.
+// armLocked sets the timer to when an entry expires. Nearly every response arrives long before that, so it is
+// cheaper to let the timer find nothing than to reset it for each.
 func (t *responseTable) armLocked(now, expires time.Duration) {
 	if t.timer == nil {
 		t.timer = time.AfterFunc(expires-now, t.expire)

@@ -1,5 +1,3 @@
-// Package sampling reads the headers by which tracing systems say that a request is a
-// sample.
 package core
 
 import (
@@ -13,9 +11,8 @@ import (
 // SampledHeader is one line of a header block.
 type SampledHeader struct{ Name, Value string }
 
-// samplingHeaders are the headers by which tracing systems say that a request is a
-// sample, in the order in which they are asked; group has the beginnings of what
-// is reported along. [ADR-3]
+// samplingHeaders are the headers by which tracing systems mark a request as sampled, in the order in which
+// they are checked. group has the prefixes of the headers that are reported along with one. [ADR-3]
 var samplingHeaders = []struct {
 	name  string
 	says  func(value string) bool
@@ -35,7 +32,7 @@ func MatchSampling(hdr []byte) []SampledHeader {
 	for _, s := range samplingHeaders {
 		value, found := findHeader(fields, s.name)
 		if !found && s.name == "X-B3-Sampled" {
-			// Left undecided, a trace that has begun is a sample.
+			// Without a sampling decision, a request with a trace id counts as sampled.
 			_, found = findHeader(fields, "X-B3-TraceId")
 			value = "1"
 		}
@@ -81,8 +78,8 @@ func findHeader(fields []SampledHeader, name string) (value string, found bool) 
 	return "", false
 }
 
-// sampledByJaeger reads "trace:span:parent:flags", of whose flags, hexadecimal,
-// the lowest bit means sampled.
+// sampledByJaeger reads "trace:span:parent:flags", where the lowest bit of the hexadecimal flags means
+// sampled.
 func sampledByJaeger(v string) bool {
 	parts := strings.Split(v, ":")
 	if len(parts) != 4 {
@@ -92,8 +89,8 @@ func sampledByJaeger(v string) bool {
 	return err == nil && flags&1 == 1
 }
 
-// sampledByB3 reads "trace-span-state-parent", of which only the first two have
-// to be there, or a state alone; the state 0 denies.
+// sampledByB3 reads "trace-span-state-parent", of which only the first two are required, or a state alone; the
+// state 0 means not sampled.
 func sampledByB3(v string) bool {
 	parts := strings.Split(v, "-")
 	if len(parts) < 3 {

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// The headers of tracing systems decide about a sample, as the reference reads them.
-// [A-14] [ADR-3]
+// The headers of tracing systems decide about a sample, as nats-server reads them. [A-14] [ADR-3]
 func TestMatch(t *testing.T) {
 	const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-"
 	for hdr, want := range map[string]string{

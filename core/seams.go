@@ -67,8 +67,7 @@ type Events interface {
 type Latencies interface {
 	// Measured is called when a request that this server measures has ended.
 	Measured(m *Measurement)
-	// Timed is called when a client of this server has answered a request that another
-	// server measures.
+	// Timed is called when a client of this server has responded to a request that another server measures.
 	Timed(a *TimedAnswer)
 }
 

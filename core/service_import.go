@@ -18,8 +18,8 @@ import (
 
 const requestInfo = protocol.RequestInfoHeader
 
-// ServiceImport lets the users of one account send requests to a service of
-// another. Immutable but for its subscription.
+// ServiceImport lets the users of one account send requests to a service of another. Immutable except for its
+// subscription.
 type ServiceImport struct {
 	From    *Account // in the exporting account
 	Subject string   // there
@@ -60,8 +60,8 @@ func (im *ServiceImport) equal(other *ServiceImport) bool {
 		im.Share == other.Share && reflect.DeepEqual(im.Export, other.Export)
 }
 
-// SetServiceImports replaces what the account imports. Imports that stay are
-// not touched: no request falls into a gap.
+// SetServiceImports replaces what the account imports. Imports that stay are not touched: there is no moment
+// in which their requests are lost.
 func (a *Account) SetServiceImports(list []*ServiceImport) error {
 	for _, im := range list {
 		if im.Export.AllowTrace {
@@ -149,8 +149,8 @@ func (m *Msg) isGatewayAck() bool {
 	return m.ToGateways && (hasPrefix(m.Subject, ackPrefix) || m.Account.classify(m.Subject) == classFlowControl)
 }
 
-// traceRequest records the import in the message's trace, if it has one, and reports whether
-// the message goes on. [T-43]
+// traceRequest records the import in the message's trace, if it has one, and reports whether the message
+// continues. [T-43]
 func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 	r := m.Trace
 	if r == nil {
@@ -160,7 +160,7 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 	return !r.Only() || im.Export.AllowTrace
 }
 
-// sendRequest sends the request n on behalf of m and waits for the answers.
+// sendRequest sends the request n on behalf of m and waits for the responses.
 func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	measurement := im.measure(p, n, m)
 	response := im.setReply(p, n, m, measurement)
@@ -224,8 +224,8 @@ func (im *ServiceImport) setSubject(n, m *Msg) bool {
 	return n.applyMappings()
 }
 
-// setReply gives the request n a reply subject in the exporting account, from which answers
-// are sent back to the requester. Replies that acknowledge a stream's messages stay.
+// setReply gives the request n a reply subject in the exporting account, from which responses are sent back to
+// the requester. Replies that acknowledge a stream's messages stay.
 func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id token.Token) {
 	switch {
 	case len(m.Reply) == 0:

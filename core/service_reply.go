@@ -18,8 +18,8 @@ import (
 // a token for the account on this server follows, and one for the request.
 const replyPrefix = protocol.ServiceReplyPrefix
 
-// responseTable returns the account's table of pending answers. The first call creates it,
-// with one subscription for all answers.
+// responseTable returns the account's table of pending responses. The first call creates it, with one
+// subscription for all of them.
 func (a *Account) responseTable() *responseTable {
 	if t := a.responses.Load(); t != nil {
 		return t
@@ -38,7 +38,7 @@ func (a *Account) responseTable() *responseTable {
 	return t
 }
 
-// PendingResponses returns the number of answers that the account waits for.
+// PendingResponses returns the number of responses that the account waits for.
 func (a *Account) PendingResponses() int {
 	t := a.responses.Load()
 	if t == nil {
@@ -66,7 +66,7 @@ func (t *responseTable) tokenOf(reply []byte) token.Token {
 	return token.Read(bytes.TrimSuffix(reply[len(t.prefix):], t.account.broker.measuredReplySuffix))
 }
 
-// deliver takes an answer back to the requester.
+// deliver sends a response back to the requester.
 func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
 	n := p.Push()
 	if n == nil {
@@ -122,8 +122,8 @@ func (m *Msg) applyMappings() bool {
 	return !lost
 }
 
-// copyAnswer sets n to the header and payload of an answer m. Its trace ends here; a message
-// that is only traced ends too, and copyAnswer returns false. [T-48]
+// copyAnswer sets n to the header and payload of a response m. Its trace ends here; a message that is only
+// traced ends too, and copyAnswer returns false. [T-48]
 func copyAnswer(n, m *Msg) bool {
 	r := m.Trace
 	if r == nil {
@@ -135,11 +135,10 @@ func copyAnswer(n, m *Msg) bool {
 	return !r.Only()
 }
 
-// answerLookupSubject returns the subject by which an answer's receivers are looked up. Each
-// answer has its own subject, but all have the same receivers, the response table and
-// wildcard subscriptions, so one subject for all of them means one entry in the match
-// cache. That does not work while anybody subscribes to single answers, as some servers
-// behind leafnodes do.
+// answerLookupSubject returns the subject by which a response's receivers are looked up. Each response has its
+// own subject, but all have the same receivers, the response table and wildcard subscriptions, so one subject
+// for all of them means one entry in the match cache. That does not work while anybody subscribes to
+// individual responses, as some servers behind leafnodes do.
 func (a *Account) answerLookupSubject(subject []byte) []byte {
 	t := a.responses.Load()
 	if t == nil || len(subject) != len(t.prefix)+token.Bytes || !bytes.HasPrefix(subject, t.prefix) || a.singleAnswerSubs.Load() > 0 {
@@ -148,8 +147,8 @@ func (a *Account) answerLookupSubject(subject []byte) []byte {
 	return t.lookupSubject
 }
 
-// matchesSingleAnswers reports whether a pattern names the token of an answer, and so matches only
-// some answers to the account's services.
+// matchesSingleAnswers reports whether a pattern names the token of a response, and so matches only some
+// responses of the account's services.
 func (a *Account) matchesSingleAnswers(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false

@@ -1,4 +1,3 @@
-// Package sharing lets other processors take a part of somebody's work when there is much of it.
 package core
 
 // Hot path.
@@ -8,25 +7,25 @@ import (
 	"time"
 )
 
-// alonePerHelper is how long somebody works alone before other processors help, divided by their
-// number: the more there are, the likelier one of them is idle. On two, the other mostly runs those
-// that the work is for. What is short costs less than waking somebody to do it.
+// alonePerHelper, divided by the number of possible helpers, is how long the owner works alone before another
+// helper starts. The more processors there are, the likelier one is idle; with two, the other one mostly runs
+// the receivers. Short work costs less than waking a goroutine for it.
 const alonePerHelper = time.Millisecond
 
-// waitingPerHelper is how many items wait for each helper. Where no processor is idle, their owner
-// comes back to them at the end.
+// waitingPerHelper is how many items may be queued per helper. If no processor is idle, the owner processes
+// them itself at the end.
 const waitingPerHelper = 4
 
-// sharedWork is a batch of items that are done in any order, by one goroutine, its owner, and by helpers
-// when it takes long. Do and Finish belong to the owner.
+// sharedWork is a batch of items that may be processed in any order. One goroutine, the owner, processes them,
+// and helper goroutines join in when that takes long. Only the owner calls Do and Finish.
 type sharedWork[T any] struct {
 	do         func(T)
 	start      func(fn func())
 	help       func() // helpOut, bound once
 	processors int
 
-	alone time.Time // since when the owner works without further help; zero before the first item
-	most  int       // helpers that may run
+	alone time.Time // when the owner last started a helper, or began the batch; zero before the first item
+	most  int       // the maximum number of helpers
 
 	// Guarded by mu, a leaf lock.
 	mu      sync.Mutex
@@ -34,15 +33,15 @@ type sharedWork[T any] struct {
 	helpers int
 }
 
-// newSharedWork returns work for which do is called with each item. Its helpers are goroutines that start
-// starts, and there are fewer of them than processors.
+// newSharedWork returns a sharedWork that calls do for each item. start starts a helper goroutine; there are
+// fewer helpers than processors.
 func newSharedWork[T any](processors int, start func(fn func()), do func(T)) *sharedWork[T] {
 	w := &sharedWork[T]{do: do, start: start, processors: processors}
 	w.help = w.helpOut
 	return w
 }
 
-// Do does an item, or leaves it to a helper that has time for it.
+// Do processes an item, or queues it for a helper.
 func (w *sharedWork[T]) Do(item T) {
 	switch others := w.processors - 1; {
 	case w.alone.IsZero():
@@ -56,7 +55,7 @@ func (w *sharedWork[T]) Do(item T) {
 	}
 }
 
-// offer leaves an item to the helpers, and reports whether they have time for it.
+// offer queues an item for the helpers, and reports whether their queue had space for it.
 func (w *sharedWork[T]) offer(item T) bool {
 	w.mu.Lock()
 	if len(w.waiting) >= w.most*waitingPerHelper {
@@ -75,14 +74,14 @@ func (w *sharedWork[T]) offer(item T) bool {
 	return true
 }
 
-// helpOut does what waits until there is nothing.
+// helpOut processes queued items until there are none.
 func (w *sharedWork[T]) helpOut() {
 	for item, ok := w.take(1); ok; item, ok = w.take(1) {
 		w.do(item)
 	}
 }
 
-// Finish does what no helper has begun. The next batch begins without helpers.
+// Finish processes the items that no helper has taken. The next batch begins without helpers.
 func (w *sharedWork[T]) Finish() {
 	if w.most > 0 {
 		for item, ok := w.take(0); ok; item, ok = w.take(0) {
@@ -92,7 +91,7 @@ func (w *sharedWork[T]) Finish() {
 	w.alone, w.most = time.Time{}, 0
 }
 
-// take returns an item that waits. If there is none, as many helpers as leaving says are gone.
+// take returns a queued item. If there is none, it subtracts leaving from the number of running helpers.
 func (w *sharedWork[T]) take(leaving int) (item T, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -53,8 +53,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 			log.Errorf("%s - %s", c, trace.LogInvalidDest(h.Dest[:min(len(h.Dest), most)]))
 			return !h.Only
 		}
-		// A trace must not go to another cluster as a reply: a client could forge an
-		// answer that way. [T-15]
+		// A trace must not go to another cluster as a reply: a client could forge a response that way. [T-15]
 		if rules.MayTrace != nil && !rules.MayTrace(h.Dest) || protocol.ForGateways(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogPublishViolation(h.Dest))
 			if !h.Only {

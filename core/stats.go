@@ -44,7 +44,7 @@ type batchStats struct {
 	unwanted int64 // messages that nobody was interested in
 }
 
-// commitStats adds the account's part of a batch to the totals and starts anew.
+// commitStats adds the account's part of a batch to the totals and resets it.
 func (l *accountState) commitStats(p *Publisher) {
 	st := &l.stats
 	if st.in.Msgs != 0 {

@@ -15,7 +15,7 @@ type StreamImport struct {
 	From       *Account // the exporter
 	Subject    string   // in the exporting account
 	Local      string   // pattern in the importing account
-	AllowTrace bool     // tracing may go on in the importing account [T-49]
+	AllowTrace bool     // tracing may continue in the importing account [T-49]
 
 	toLocal  *subject.Transform // nil when both subjects are the same
 	toRemote *subject.Transform
@@ -106,8 +106,8 @@ func (a *Account) addHandlerShadows(s *Subscription) {
 	}
 }
 
-// handle passes an imported message, under its local subject, to the handler that a
-// shadow stands for. Its trace goes on only if the import allows it. [T-49]
+// handle passes an imported message, under its local subject, to the handler that a shadow stands for. Its
+// trace continues only if the import allows it. [T-49]
 func (im *StreamImport) handle(p *Publisher, shadow *Subscription, m *Msg) (delivered bool) {
 	if m.imported {
 		return false

@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Streams knows the subjects of all streams that several servers share, wherever they are led. Its
-// methods run on publishers' goroutines: they must not block, and must not allocate for each message.
+// Streams knows the subjects of all clustered streams, wherever their leaders are. Its methods run on
+// publishers' goroutines: they must not block, and must not allocate for each message.
 type Streams interface {
 	// Find returns the name of the stream that has a subject, "" if none has.
 	Find(acc *Account, subject []byte) string
@@ -19,7 +19,7 @@ type Streams interface {
 	Forwarded(acc *Account, subject []byte, size int) Throttle
 }
 
-// SetStreams sets the shared streams, nil for none.
+// SetStreams sets the clustered streams, nil for none.
 func (b *Broker) SetStreams(s Streams) {
 	if s == nil {
 		b.streams.Store(nil)
@@ -28,7 +28,7 @@ func (b *Broker) SetStreams(s Streams) {
 	b.streams.Store(&s)
 }
 
-// FindStream returns the name of the shared stream that has a subject, "" if none has.
+// FindStream returns the name of the clustered stream that has a subject, "" if none has.
 func (b *Broker) FindStream(acc *Account, subject []byte) string {
 	if s := b.streams.Load(); s != nil {
 		return (*s).Find(acc, subject)

@@ -32,11 +32,10 @@ type Subscription struct {
 	// weight is how many members a remote server has in the queue group.
 	weight atomic.Int32
 
-	// Guarded by the connection's mu; of a handler by the account's handlersMu.
+	// Guarded by the connection's mu, or for a handler by the account's handlersMu.
 	shadows []*Subscription
 
-	// Guarded by the connection's Outbound.mu. Those of a shadow are its
-	// original's.
+	// Guarded by the connection's Outbound.mu. A shadow uses those of its original.
 	delivered uint64
 	max       uint64 // 0 means unlimited [P-14]
 }
@@ -68,8 +67,8 @@ func (s *Subscription) Queue() string { return s.queue }
 // Private reports whether the subscription is kept from other servers.
 func (s *Subscription) Private() bool { return s.private }
 
-// Origin returns the leafnode cluster that holds the interest of another server,
-// empty for none or none that has a name.
+// Origin returns the leafnode cluster that holds the interest of another server, empty if there is none or it
+// has no name.
 func (s *Subscription) Origin() string {
 	if s.origin == NoOrigin {
 		return ""

@@ -211,8 +211,8 @@ func (p *Publisher) pushWithHeader(m *Msg, name, value string) *Msg {
 	return n
 }
 
-// accountKey begins the requester's account in the value of the header. Within
-// a text its quotes would have backslashes before them.
+// accountKey begins the requester's account in the value of the header. Inside a JSON string its quotes would
+// have backslashes before them.
 var accountKey = []byte(`"acc":"`)
 
 // replaceRequester puts a quoted name in the place of the requester's account.

@@ -9,7 +9,8 @@ import (
 
 // Throttle slows down the connections that publish to a receiver which is behind.
 type Throttle interface {
-	// Relief returns nil if publishers may go on, or else a channel that is closed when to ask again.
+	// Relief returns nil if publishers may continue, or else a channel that is closed when they should call it
+	// again.
 	Relief() <-chan struct{}
 }
 

@@ -32,7 +32,7 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	}
 	r.Egress(e)
 	if failed == "" && r.Only() {
-		// Reference figures count a trace-only delivery as one. [T-54]
+		// nats-server's statistics count a trace-only delivery as a delivery. [T-54]
 		p.state(m.Account).stats.out.add(m.Size())
 	}
 	return failed

@@ -108,7 +108,7 @@ func (c *Conn) negotiate(arg []byte) error {
 	if err != nil {
 		return err
 	}
-	c.conn.SetPeerLimits(info.MaxPayload, 0) // a nats-server tells it only here, and only if it has a leafnode port
+	c.conn.SetPeerLimits(info.MaxPayload, 0) // a nats-server sends it only here, and only if it has a leafnode port
 	s := c.manager.settings().Compression
 	if c.mode, err = s.Choose(info.Compression); err != nil || !link.Compresses(c.mode) {
 		return err
@@ -132,9 +132,8 @@ func writeAll(nc net.Conn, line []byte, limit time.Duration) error {
 // sameCluster ends connections between parts of one cluster.
 var sameCluster = &protocol.Error{Text: "remote leafnode has same cluster name", Close: true, Reason: protocol.ClusterNamesIdentical}
 
-// handleConnect validates a spoke's CONNECT, and answers with INFO and all interest. It
-// authenticates first, so only a peer with valid credentials learns that it has the wrong port or
-// cluster. [L-2] [L-19]
+// handleConnect validates a spoke's CONNECT, and responds with INFO and all interest. It authenticates first,
+// so only a peer with valid credentials learns that it has the wrong port or cluster. [L-2] [L-19]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.remote != nil || c.registered {
 		return nil
@@ -195,7 +194,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	return c.manager.register(c)
 }
 
-// connectInfo returns the answer to CONNECT: the account and the spoke's permissions.
+// connectInfo returns the response to CONNECT: the account and the spoke's permissions.
 func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 	info := c.manager.info()
 	info.ClientID, info.ConnectInfo, info.RemoteAccount = c.conn.ID(), true, g.Account.Name()
@@ -205,7 +204,7 @@ func (c *Conn) connectInfo(g *core.Grant) *protocol.Info {
 		allow, none := subscribeRules(r)
 		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(plain(r.SubscribeDeny), none)}
 		info.Export = new(protocol.SubjectPermission)
-		if !p.MayRespond() { // or else the spoke would hold answers back
+		if !p.MayRespond() { // or else the spoke would hold responses back
 			info.Export.Allow, info.Export.Deny = r.PublishAllow, r.PublishDeny
 		}
 	}

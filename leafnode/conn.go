@@ -23,7 +23,7 @@ type Conn struct {
 	conn       *core.Conn
 	manager    *Manager
 	remote     *Remote    // that was dialed; nil for an accepted connection
-	mode       string     // of compression, as it was agreed on
+	mode       string     // compression mode, as negotiated
 	compressed *link.Conn // nil without compression
 	dialer     *dialer    // of the remote, whose goroutine is the read loop
 
@@ -81,7 +81,7 @@ func (c *Conn) Compression() string {
 	return c.mode
 }
 
-// compress puts the compression that was agreed on over a connection.
+// compress wraps a connection in the negotiated compression.
 func (c *Conn) compress(nc net.Conn, s link.Compression) net.Conn {
 	c.compressed = link.NewConn(nc, c.mode, s)
 	return c.compressed

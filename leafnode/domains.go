@@ -15,7 +15,8 @@ var (
 )
 
 // meetsOtherMetaGroup reports whether both this server and its hub belong to JetStream clusters of midge. They
-// never form one meta group, so both would answer each request. A midge stands by for a nats-server instead.
+// never form one meta group, so both would respond to each request. A midge stands by for a nats-server
+// instead.
 func (c *Conn) meetsOtherMetaGroup(hub *protocol.Info) bool {
 	has := c.manager.deps.HasMetaGroup
 	return hub.Intents && hub.JetStream && hub.Cluster != "" && has != nil && has()
@@ -53,9 +54,9 @@ func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (b
 	return streamSubjects, sending
 }
 
-// admitAPIRequest decides for whom a JetStream API request in the system account speaks. A leafnode
-// names its domain itself, so it gets other accounts' responses only once its permissions have let
-// it send such a request. [P-32]
+// admitAPIRequest decides on which account's behalf a JetStream API request in the system account is made. A
+// leafnode names its domain itself, so it gets other accounts' responses only once its permissions have let it
+// send such a request. [P-32]
 func (c *Conn) admitAPIRequest(m *core.Msg) {
 	if c.extendsDomain {
 		c.conn.SetRelaysAPI()

@@ -50,8 +50,8 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	return nil
 }
 
-// setPeerLimits notes what the other server accepts. One that does not tell its max_payload is taken
-// to have the same as this server. A nats-server 2.9 does not apply it to leafnodes. [leafnode.md 1]
+// setPeerLimits notes what the other server accepts. One that does not announce its max_payload is assumed to
+// have the same as this server. A nats-server 2.9 does not apply it to leafnodes. [leafnode.md 1]
 func (c *Conn) setPeerLimits(version string, maxPayload int64, maxControlLine int) {
 	switch {
 	case version != "" && isOlder(version, "2.10.0"):
@@ -88,8 +88,8 @@ func (c *Conn) addCredentials(said *protocol.LinkConnect, info *protocol.Info, u
 	return nil
 }
 
-// handleInfo takes the hub's answer to CONNECT, and later ones with other
-// permissions. A spoke's INFO is about compression. [L-15]
+// handleInfo handles the hub's response to CONNECT, and later ones with other permissions. A spoke's INFO is
+// about compression. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
 	if c.remote == nil {
 		return c.negotiate(arg)

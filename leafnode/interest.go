@@ -12,9 +12,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// gatewayReplies is the interest of a server with gateways in answers for other clusters. The next
-// server forwards its own without it, but not those of leafnodes behind it. [leafnode.md 7.1]
-// [gateway.md 8.3]
+// gatewayReplies is the interest of a server with gateways in responses for other clusters. The next server
+// forwards its own without it, but not those of leafnodes behind it. [leafnode.md 7.1] [gateway.md 8.3]
 var gatewayReplies = link.Interest{Subject: protocol.GatewayReplyPrefix + ">"}
 
 // SubscriptionChanged notifies the account's leafnodes that this interest concerns. It

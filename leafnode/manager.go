@@ -15,10 +15,10 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Deps are what the manager asks of its server.
+// Deps are what the manager needs from its server.
 type Deps struct {
 	Broker *core.Broker
-	// Info is the server's INFO without what is the leafnodes' own.
+	// Info is the server's INFO without the leafnode fields.
 	Info func() *protocol.Info
 	// Authenticate finds what a spoke is granted. An error that is a *protocol.Error is
 	// sent to it. [leafnode.md 5]
@@ -39,8 +39,7 @@ type Deps struct {
 	System func() *core.Account
 	// HasMetaGroup reports whether this server has JetStream together with a cluster. It may be nil.
 	HasMetaGroup func() bool
-	// Gateways is set if this server has gateways: answers for other clusters are to
-	// come here.
+	// Gateways is set if this server has gateways: responses for other clusters must be sent here.
 	Gateways bool
 }
 
@@ -126,7 +125,7 @@ func (m *Manager) connsOf(acc *core.Account) []*Conn {
 // loopPrefix begins the subjects by which loops are found.
 const loopPrefix = protocol.LoopPrefix
 
-// loopTokenBytes is the length of the token behind it.
+// loopTokenBytes is the length of the token after it.
 const loopTokenBytes = 22
 
 // loopSubject returns the subject that an account advertises to find out whether its

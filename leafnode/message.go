@@ -11,8 +11,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// Subjects that permissions do not hold back: answers to services, and
-// acknowledgements of streams. [leafnode.md 8]
+// Subjects that permissions do not restrict: service responses and JetStream acknowledgements. [leafnode.md 8]
 var (
 	servicePrefix = []byte(protocol.ServiceReplyPrefix)
 	ackPrefix     = []byte(protocol.AckPrefix)
@@ -20,7 +19,7 @@ var (
 
 var apiPrefix = []byte(protocol.StreamPrefix + "API.")
 
-// handleMessage takes a message of the other server.
+// handleMessage handles a message from the other server.
 func (c *Conn) handleMessage(p *protocol.Parser) error {
 	if !c.registered {
 		return errUnbound
@@ -38,8 +37,8 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	m.Origin = c.origin
 	system := c.account == c.manager.deps.System()
 	if !system && (len(m.Reply) > 0 || !c.Spoke()) {
-		// Links of the system account are trusted, and a hub knows its accounts: messages that it
-		// forwards without a reply keep their sender, as on the reference. [L-30]
+		// Links of the system account are trusted, and a hub knows its accounts: messages that it forwards
+		// without a reply keep their sender, as in nats-server. [L-30]
 		c.requesters.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayAnswer(m.Subject) {
@@ -54,7 +53,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 	}
 	c.conn.Publisher().Drop(m, drops.PublishDenied, nil)
 	if c.Spoke() || c.conn.Grant().Permissions.MayRespond() {
-		return false, nil // the other server cannot know better
+		return false, nil // the other server could not have known
 	}
 	c.log().Errorf("%s - Publish Violation on %q", c.conn, m.Subject)
 	c.retryAfter = longPause

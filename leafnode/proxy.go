@@ -19,10 +19,10 @@ type Proxy struct {
 	Address  string // host:port
 	Username string // empty for a proxy without authentication
 	Password string
-	Timeout  time.Duration // for its answer
+	Timeout  time.Duration // for its response
 }
 
-// maxProxyAnswer bounds the head of a proxy's answer, in bytes.
+// maxProxyAnswer bounds the head of a proxy's response, in bytes.
 const maxProxyAnswer = 32 << 10
 
 // dial reaches the port of a hub, by way of the remote's proxy if it has one.
@@ -71,7 +71,7 @@ func (p *Proxy) connect(nc net.Conn, hub string) error {
 	return nc.SetDeadline(time.Time{})
 }
 
-// byteByByte reads nothing ahead: what follows a proxy's answer is the hub's.
+// byteByByte reads nothing ahead: what follows a proxy's response comes from the hub.
 type byteByByte struct{ io.Reader }
 
 // Read reads at most one byte.

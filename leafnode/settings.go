@@ -21,7 +21,7 @@ type Settings struct {
 	TLS            *tls.Config
 	TLSTimeout     time.Duration
 	HandshakeFirst bool          // TLS begins before INFO
-	TLSFallback    time.Duration // wait for TLS before INFO is sent in clear; 0 for ever
+	TLSFallback    time.Duration // how long to wait for TLS before INFO is sent in clear; 0 means for ever
 	MinVersion     string
 	Compression    link.Compression
 	Isolate        bool // spokes get no interest of each other

@@ -228,7 +228,7 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 // errHandshake marks the errors of the TLS handshake.
 var errHandshake = errors.New("tls handshake")
 
-// errDistrusted is the error for a hub that lost its trust in a reload during the handshake.
+// errDistrusted is the error for a hub that a reload made untrusted during the handshake.
 var errDistrusted = errors.New("the hub's certificate is no longer trusted")
 
 // awaitInfo waits for the hub's INFO and starts TLS.

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// JetStreamAccountLimits are what an account may store; -1 means any number.
+// JetStreamAccountLimits limit what an account may store; -1 means unlimited.
 type JetStreamAccountLimits = conf.JetStreamLimits
 
 var (

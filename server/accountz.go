@@ -11,7 +11,7 @@ type AccountzOptions struct {
 	Account string `json:"account"` // whose details are wanted; without one the names are listed
 }
 
-// AccountzEventOptions ask for ACCOUNTZ.
+// AccountzEventOptions are the options of an ACCOUNTZ request.
 type AccountzEventOptions struct {
 	AccountzOptions
 	EventFilterOptions

@@ -28,9 +28,8 @@ type DirAccResolver struct {
 	update func(id, token string) error
 }
 
-// NewDirAccResolver opens a folder of tokens, and creates it if need be. It holds at most
-// limit tokens, any number if that is 0, and synchronizes with other servers at the
-// interval, each minute if that is 0.
+// NewDirAccResolver opens a directory of tokens, and creates it if need be. It holds at most limit tokens, any
+// number if that is 0, and synchronizes with other servers at the interval, each minute if that is 0.
 func NewDirAccResolver(path string, limit int64, syncInterval time.Duration, deleted DeleteTokens) (*DirAccResolver, error) {
 	r := &DirAccResolver{set: conf.Resolver{
 		Type: "full", Dir: path, Limit: limit, Interval: syncInterval, AllowDelete: deleted != NoDelete, HardDelete: deleted == HardDelete,

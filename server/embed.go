@@ -10,8 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// The types that a program uses to embed the server, by their names in the reference's
-// package.
+// The types that a program uses to embed the server, by their names in nats-server's package.
 type (
 	// User is a user with a name and a password.
 	User = conf.User
@@ -21,9 +20,9 @@ type (
 	Permissions = conf.Permissions
 	// SubjectPermission lists subjects that are allowed and denied.
 	SubjectPermission = conf.SubjectPermission
-	// ResponsePermission allows answers to messages received.
+	// ResponsePermission allows responses to received messages.
 	ResponsePermission = conf.ResponsePermission
-	// Account is an account of its own users and subjects.
+	// Account is a namespace of subjects with its own users.
 	Account = conf.Account
 	// ClusterOpts are the options of routes.
 	ClusterOpts = conf.ClusterOpts
@@ -41,19 +40,19 @@ type (
 	JSLimitOpts = conf.JSLimitOpts
 )
 
-// The constants that programs use in their options, by the reference's names.
+// The constants that programs use in their options, by nats-server's names.
 const (
 	VERSION      = Version
 	DEFAULT_HOST = "0.0.0.0"
 	DEFAULT_PORT = 4222
 	RANDOM_PORT  = -1
 
-	// JSApiStreamLeaderStepDownT is where a stream, named in place of %s, is told to
-	// choose another leader.
+	// JSApiStreamLeaderStepDownT is the subject that makes the leader of a stream step down; %s is the
+	// stream's name.
 	JSApiStreamLeaderStepDownT = "$JS.API.STREAM.LEADER.STEPDOWN.%s"
 )
 
-// SubjectsCollide reports whether a subject may match both, which may have wildcards.
+// SubjectsCollide reports whether a subject can match both arguments, which may have wildcards.
 func SubjectsCollide(one, other string) bool { return subject.Overlaps(one, other) }
 
 // NewAccount makes an account for the users of a program's options; it has to be

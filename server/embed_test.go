@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// A program written for the reference's package builds with another import, and
-// its users, permissions and accounts count.
+// A program written for nats-server's package builds with another import, and its users, permissions and
+// accounts count.
 func TestOptionsByTheNamesPeopleKnow(t *testing.T) {
 	shop := server.NewAccount("SHOP")
 	s := harness.Run(t, &server.Options{

@@ -17,8 +17,8 @@ type SpanExporter interface {
 	// changes nothing. The function that it returns applies them, and reports whether
 	// anything is exported.
 	Prepare(opts *Options) (apply func() (on bool), err error)
-	// Admit reports whether a message of an account may be exported, which is decided
-	// when it comes in. announced is set if another server has let it in already. [O-6]
+	// Admit reports whether a message of an account may be exported, which is decided when it comes in.
+	// announced is set if another server has admitted it already. [O-6]
 	Admit(account string, announced bool) bool
 	// Adhoc reports whether messages without a trace context begin a trace. [O-5]
 	Adhoc() bool

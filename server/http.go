@@ -84,7 +84,7 @@ func (s *Server) startMonitoring(opts *Options) error {
 	return nil
 }
 
-// debugWriter logs what net/http says of connections, one line a write.
+// debugWriter logs net/http's messages about connections, one line per write.
 type debugWriter struct{ server *Server }
 
 // Write implements io.Writer.

@@ -10,9 +10,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Version is the version in INFO. Clients and other servers derive from it what this
-// server supports, so it is that of the reference whose protocol midge speaks. Build
-// returns midge's own version.
+// Version is the version in INFO. Clients and other servers derive from it what this server supports, so it is
+// that of the nats-server whose protocol midge speaks. Build returns midge's own version.
 const Version = "2.15.3"
 
 // apiLevel is the level of the JetStream API that INFO announces.

@@ -27,9 +27,8 @@ func (s *Server) baseInfo(info *protocol.Info) {
 	}
 }
 
-// fullInfo is baseInfo with the fields about JetStream, for clients and leafnodes only.
-// Routes and gateways would take a server that sets them for a member of a group that
-// replicates streams. [route.md 3.1]
+// fullInfo is baseInfo with the fields about JetStream, for clients and leafnodes only. Routes and gateways
+// would take a server that sets them for a member of their meta group. [route.md 3.1]
 func (s *Server) fullInfo(info *protocol.Info) {
 	s.baseInfo(info)
 	info.JetStream = s.jetstream.Load() != nil

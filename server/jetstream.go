@@ -19,11 +19,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// reserveBytes of the disk are kept back, so that messages can still be removed when it is full.
+// reserveBytes of disk space are reserved, so that messages can still be removed when it is full.
 const reserveBytes = 4 << 20
 
-// newJetStream makes the engine of streams, nil if it is off or there is no
-// system account to serve its API in.
+// newJetStream makes the JetStream engine, nil if it is off or there is no system account to serve its API in.
 func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	if !opts.JetStream {
 		return nil
@@ -74,14 +73,14 @@ var findDisk = func(string) (vfs.FS, func(dir string) int64) {
 	return vfs.OS{}, func(dir string) int64 { return diskBytes(nearestExisting(dir)) }
 }
 
-// fullAcks is the feature flag for acknowledgements of the second form. [J-110]
+// fullAcks is the feature flag for version 2 of the acknowledgement subjects. [J-110]
 const fullAcks = "js_ack_fc_v2"
 
 // syncsAlways reports whether messages are synced before they are acknowledged, which is the
 // default unless sync_interval is set.
 func syncsAlways(opts *Options) bool { return opts.SyncAlways || opts.SyncInterval == 0 }
 
-// nearestExisting returns the nearest folder above dir that is there.
+// nearestExisting returns the nearest existing directory above dir.
 func nearestExisting(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
@@ -192,7 +191,7 @@ func claimedLimits(l *jwt.JetStreamLimits) api.AccountLimits {
 	}
 }
 
-// jetStreamExport is how the system account exports the API of streams.
+// jetStreamExport is how the system account exports the JetStream API.
 var jetStreamExport = &core.Export{Subject: "$JS.API.>", Service: true}
 
 // mayStore reports whether an account has JetStream, here or on another server.
@@ -333,8 +332,8 @@ func (s *Server) streams() monitor.Streams {
 	return nil
 }
 
-// announcesStreams reports whether this server announces that it has JetStream: not where other
-// servers would take it for a member of a group that replicates streams, nor on standby.
+// announcesStreams reports whether this server announces that it has JetStream: not where other servers would
+// take it for a member of their meta group, nor on standby.
 func (s *Server) announcesStreams(opts *Options) bool {
 	clustered := opts.Cluster.Port != 0 || opts.Gateway.Name != ""
 	return opts.JetStream && (!clustered || sharesStreams(opts)) && !s.isStandby()

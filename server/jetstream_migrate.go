@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// takeOverStreams converts the streams that a nats-server has left in this server's folder,
-// and then starts JetStream.
+// takeOverStreams migrates the streams that a nats-server has left in this server's store directory, and then
+// starts JetStream.
 func (s *Server) takeOverStreams(opts *Options) error {
 	if err := s.checkClientPort(opts); err != nil {
 		return err
@@ -22,9 +22,9 @@ func (s *Server) takeOverStreams(opts *Options) error {
 	return s.startJetStream(opts)
 }
 
-// checkClientPort returns an error if another server uses the client port, before anything is
-// copied. It may be a nats-server that still uses the folder: one that has been idle for long
-// has no files open, so it cannot be detected by those.
+// checkClientPort returns an error if another server uses the client port, before anything is copied. It may
+// be a nats-server that still uses the directory: one that has been idle for long has no files open, so it
+// cannot be detected by its files.
 func (s *Server) checkClientPort(opts *Options) error {
 	s.mu.Lock()
 	open := s.clientL != nil
@@ -57,7 +57,7 @@ func (s *Server) monitoredStreams() monitor.Streams {
 	return s.streams()
 }
 
-// takingOver is an engine during the takeover, whose progress it reports as its health.
+// takingOver is an engine during the migration, whose progress it reports as its health.
 type takingOver struct {
 	*jetstream.Engine
 	text string

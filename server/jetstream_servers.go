@@ -9,19 +9,17 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// Servers with JetStream share one list of all streams, which they create once more than half of
-// them are connected. Their number is cluster_size, or else follows from the configuration: one
-// server for each configured route and for each address of another cluster, except those that turn
-// out to have no JetStream. [JC-2] [JC-3]
+// Servers with JetStream form a meta group, which they bootstrap once a majority of them is connected. Their
+// number is cluster_size, or else follows from the configuration: one server for each configured route and for
+// each address of another cluster, except those that turn out to have no JetStream. [JC-2] [JC-3]
 
-// sharesStreams reports whether this server serves streams together with others, which requires a
-// stable name.
+// sharesStreams reports whether this server runs clustered JetStream, which requires a stable name.
 func sharesStreams(opts *Options) bool {
 	return opts.JetStreamClusterSize > 0 || opts.ServerName != "" && (opts.Cluster.Port != 0 || opts.Gateway.Name != "")
 }
 
-// countStreamServers returns the expected number of servers with JetStream, this one included.
-// While there are nats-servers among them, no list can begin, and it returns math.MaxInt32.
+// countStreamServers returns the expected number of servers with JetStream, this one included. While there are
+// nats-servers among them, no meta group can form, and it returns math.MaxInt32.
 func (s *Server) countStreamServers(opts *Options) int {
 	own, total := s.leafCluster(opts), 1
 	expected := map[string]int{own: s.countOthers(opts.Routes)}
@@ -74,7 +72,7 @@ func (s *Server) countOthers(routes []*url.URL) (n int) {
 	return n
 }
 
-// streamGroups returns the groups that replicate streams, nil if there are none.
+// streamGroups returns the Raft groups, nil if there are none.
 func (s *Server) streamGroups() monitor.Groups {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		return e.Node()

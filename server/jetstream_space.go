@@ -55,8 +55,8 @@ func containerBytes(root fs.FS) int64 {
 	return least
 }
 
-// streamBytes returns the disk space of midge's streams. Other files in the folder do not
-// count: a nats-server may have its streams there.
+// streamBytes returns the disk space of midge's streams. Other files in the directory do not count: a
+// nats-server may have its streams there.
 func streamBytes(dir string) (used int64) {
 	accounts := filepath.Join(dir, "jetstream")
 	for _, account := range folders(accounts) {
@@ -80,7 +80,7 @@ func streamBytes(dir string) (used int64) {
 	return used
 }
 
-// folders names the folders in dir.
+// folders returns the names of the directories in dir.
 func folders(dir string) (names []string) {
 	list, err := os.ReadDir(dir)
 	if err != nil {

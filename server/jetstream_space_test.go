@@ -42,8 +42,7 @@ func TestContainerMemory(t *testing.T) {
 	}
 }
 
-// The size of midge's streams counts as room for them. Files of a nats-server in the
-// same folder do not.
+// The size of midge's streams counts as space for them. Files of a nats-server in the same directory do not.
 func TestStreamBytes(t *testing.T) {
 	dir := t.TempDir()
 	for name, size := range map[string]int{

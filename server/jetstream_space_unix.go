@@ -10,7 +10,7 @@ import (
 // allocated returns the disk space of a file.
 func allocated(info fs.FileInfo) int64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		return int64(st.Blocks) * 512 //nolint:unconvert // of another type elsewhere
+		return int64(st.Blocks) * 512 //nolint:unconvert // the field has another type on some systems
 	}
 	return info.Size()
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Among servers with JetStream that do not share their streams, only one serves them;
-// jetstream decides which. This file discovers the other servers, at the start and from
-// their statistics.
+// Among servers with JetStream that are not clustered, only one serves streams; jetstream decides which. This
+// file discovers the other servers, at the start and from their statistics.
 
 // seekDuration is how long a server without streams waits at its start for another
 // server that serves some, before it serves streams itself.
@@ -67,7 +66,7 @@ func (s *Server) seekStreams(opts *Options) error {
 // streams: that is how a cluster is replaced server by server.
 func (s *Server) replaceForeign(e *jetstream.Engine) {
 	select {
-	case <-s.ready: // the start of the engine is over
+	case <-s.ready: // the engine has finished starting
 	case <-s.stopping:
 		return
 	}

@@ -13,11 +13,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// JetStreamConfig has the limits of a server's streams, and their folder.
+// JetStreamConfig has the limits of a server's streams, and their directory.
 type JetStreamConfig = api.ServerConfig
 
-// JetStreamConfig returns a copy of the current configuration, nil without JetStream and
-// after Shutdown. Its StoreDir is the folder jetstream within that of the options.
+// JetStreamConfig returns a copy of the current configuration, nil without JetStream and after Shutdown. Its
+// StoreDir is the subdirectory "jetstream" of the options' StoreDir.
 func (s *Server) JetStreamConfig() *JetStreamConfig {
 	e := s.jetstream.Load()
 	if e == nil || s.isStopping() {
@@ -26,7 +26,7 @@ func (s *Server) JetStreamConfig() *JetStreamConfig {
 	return e.Varz().Config
 }
 
-// StoreDir is JetStreamConfig's, "" without JetStream.
+// StoreDir returns the StoreDir of JetStreamConfig, "" without JetStream.
 func (s *Server) StoreDir() string {
 	if c := s.JetStreamConfig(); c != nil {
 		return c.StoreDir
@@ -37,8 +37,7 @@ func (s *Server) StoreDir() string {
 // JetStreamEnabled reports whether the server has streams.
 func (s *Server) JetStreamEnabled() bool { return s.JetStreamConfig() != nil }
 
-// JetStreamIsLeader reports whether this server leads those of its system that have
-// JetStream.
+// JetStreamIsLeader reports whether this server is the leader among the JetStream servers of its system.
 func (s *Server) JetStreamIsLeader() bool {
 	if !s.JetStreamEnabled() || !s.isReady() || s.isStandby() {
 		return false
@@ -47,8 +46,8 @@ func (s *Server) JetStreamIsLeader() bool {
 	return site == nil || site.State().Leads
 }
 
-// streamsDir returns the folder for streams. Programs that restart a server may set StoreDir
-// to that of JetStreamConfig, which is one level further down.
+// streamsDir returns the directory for streams. Programs that restart a server may set StoreDir to that of
+// JetStreamConfig, which is one level further down.
 func (s *Server) streamsDir(opts *Options) string {
 	if dir := filepath.Clean(opts.StoreDir); opts.StoreDir != "" {
 		above := filepath.Dir(dir)
@@ -65,10 +64,9 @@ func (s *Server) streamsDir(opts *Options) string {
 	return conf.DefaultStoreDir()
 }
 
-// findStoreDir chooses a folder if none is configured: the default one, which may have
-// earlier streams, or a new one if another server uses that, as when tests of several
-// packages run at once. A new folder is written to the caller's options, so that a
-// restart with them finds its streams. [E-3]
+// findStoreDir chooses a directory if none is configured: the default one, which may have earlier streams, or
+// a new one if another server uses that, as when tests of several packages run at once. A new directory is
+// written to the caller's options, so that a restart with them finds its streams. [E-3]
 func (s *Server) findStoreDir(opts *Options) error {
 	if opts.StoreDir != "" || isFolderFree(s.streamsDir(opts)) {
 		return nil
@@ -86,7 +84,7 @@ func (s *Server) findStoreDir(opts *Options) error {
 	return s.enableJetStream(opts)
 }
 
-// isFolderFree reports whether no other server uses a folder.
+// isFolderFree reports whether no other server uses a directory.
 func isFolderFree(dir string) bool {
 	disk := vfs.OS{}
 	if disk.MkdirAll(dir) != nil {
@@ -101,15 +99,14 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// What a server makes in its store_dir: the folder of the streams, and files for itself.
+// What a server creates in its store_dir: the directory of the streams, and its own files.
 const (
 	streamsFolder = "jetstream"
 	lockFile      = "LOCK"
 	reserveFile   = "reserve"
 )
 
-// removeEmptyStoreDir removes the folder that findStoreDir has made, if there are no streams
-// in it.
+// removeEmptyStoreDir removes the directory that findStoreDir has made, if there are no streams in it.
 func (s *Server) removeEmptyStoreDir() {
 	s.mu.Lock()
 	dir := s.storeDir
@@ -125,7 +122,7 @@ func (s *Server) removeEmptyStoreDir() {
 		made = append(made, path)
 		return err
 	})
-	for _, path := range slices.Backward(made) { // what is in a folder before the folder itself
+	for _, path := range slices.Backward(made) { // a directory's entries come before the directory itself
 		if err == nil {
 			err = os.Remove(path)
 		}

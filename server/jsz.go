@@ -7,13 +7,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Parts of answers about streams and consumers.
+// Parts of the responses about streams and consumers.
 type (
 	// StreamConfig is the configuration of a stream.
 	StreamConfig = api.StreamConfig
 	// ConsumerInfo is a consumer.
 	ConsumerInfo = api.ConsumerInfo
-	// StreamSourceInfo is what a stream copies from.
+	// StreamSourceInfo describes a stream's mirror or source.
 	StreamSourceInfo = api.SourceInfo
 	// ApiError is an error of the JetStream API.
 	ApiError = api.Error
@@ -71,7 +71,7 @@ type StreamDetail struct {
 	RaftGroup      string              `json:"stream_raft_group,omitempty"`
 }
 
-// ClusterInfo is where a stream or consumer is served.
+// ClusterInfo describes the leader and the replicas of a stream or consumer.
 type ClusterInfo struct {
 	Name     string      `json:"name,omitempty"`
 	Leader   string      `json:"leader,omitempty"`

@@ -139,7 +139,7 @@ func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote,
 	return remote, nil
 }
 
-// proxyPort is where a proxy listens whose URL does not say. [RFC 9110 4.2.1]
+// proxyPort is the port of a proxy whose URL names none. [RFC 9110 4.2.1]
 const proxyPort = 80
 
 // leafProxy returns the proxy of a remote. Its URL may hold the user and password.
@@ -156,7 +156,7 @@ func leafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
 	return p, nil
 }
 
-// signWithCreds reads the file anew each time: it may have been renewed.
+// signWithCreds reads the file again each time: it may have been renewed.
 func signWithCreds(file string, nonce []byte) (token, _, sig string, err error) {
 	text, err := textfile.ReadArmored(file)
 	if err != nil {

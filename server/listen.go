@@ -26,7 +26,7 @@ func listenForClients(opts *Options) (net.Listener, error) {
 	hp := netx.Join(opts.Host, port)
 	l, err := netx.Listen(hp)
 	if err != nil {
-		return nil, fmt.Errorf("Error listening on port: %s, %q", hp, err) //nolint:errorlint // the reference's text
+		return nil, fmt.Errorf("Error listening on port: %s, %q", hp, err) //nolint:errorlint // nats-server's text
 	}
 	return l, nil
 }

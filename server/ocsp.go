@@ -13,11 +13,11 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The types of OCSP, by their names in the reference's package.
+// The types of OCSP, by their names in nats-server's package.
 type (
 	// OCSPConfig configures the stapling of the server's certificates.
 	OCSPConfig = conf.OCSPConfig
-	// OCSPMode says which certificates get a staple.
+	// OCSPMode selects which certificates get a staple.
 	OCSPMode = conf.OCSPMode
 	// OCSPResponseCacheConfig configures the cache of ocsp_peer.
 	OCSPResponseCacheConfig = conf.OCSPResponseCacheConfig

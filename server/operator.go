@@ -267,9 +267,8 @@ type preloader interface {
 	Preload(id, token string) error
 }
 
-// preload puts the configured tokens into the resolver, unless it has newer ones. An
-// invalid token, such as one of a former operator, affects only its own account: its
-// users cannot connect.
+// preload puts the configured tokens into the resolver, unless it has newer ones. An invalid token, such as
+// one of a previous operator, affects only its own account: its users cannot connect.
 func (s *Server) preload(r *conf.Resolver, store operator.Store) error {
 	s.operators.loaded = slices.Collect(maps.Keys(r.Preload))
 	for id, token := range r.Preload {

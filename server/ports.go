@@ -78,7 +78,7 @@ func listenURLs(scheme, host string, l net.Listener) []string {
 	return urls
 }
 
-// portsFile returns the name of this process's ports file in a folder.
+// portsFile returns the name of this process's ports file in a directory.
 func portsFile(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf("%s_%s.ports", filepath.Base(os.Args[0]), pid()))
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/process"
 )
 
-// Command is what ProcessSignal can tell a server.
+// Command is a command that ProcessSignal sends to a server.
 type Command string
 
 // The commands of ProcessSignal.

@@ -38,10 +38,9 @@ var (
 	errNoCertificate = errors.New("it has no certificate, and TLS is required now")
 )
 
-// closeStaleConnections closes what the new options would not let in: routes and gateways whose
-// password no longer holds, and any connection whose certificate is no longer trusted. Links that
-// are still in their TLS handshake, or are about to present credentials, call keepIfTrusted
-// themselves. [C-18]
+// closeStaleConnections closes what the new options would not let in: routes and gateways whose password is no
+// longer valid, and any connection whose certificate is no longer trusted. Links that are still in their TLS
+// handshake, or are about to present credentials, call keepIfTrusted themselves. [C-18]
 func (s *Server) closeStaleConnections(old, next *Options) {
 	routes, gateways := passwordCheck(next.Cluster.Users()), passwordCheck(next.Gateway.Users())
 	s.broker.Conns(func(c *core.Conn) bool {
@@ -81,8 +80,7 @@ func (s *Server) closeStale(c *core.Conn, why error) {
 	}
 }
 
-// passwordCheck returns acceptsLink with a memory, so that a pool of routes costs one bcrypt
-// comparison.
+// passwordCheck returns acceptsLink with a cache, so that a pool of routes costs one bcrypt comparison.
 func passwordCheck(users []conf.LinkUser) func(link.Credentials) bool {
 	accepted := make(map[link.Credentials]bool)
 	return func(c link.Credentials) bool {

@@ -106,7 +106,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 	return nil
 }
 
-// applyOptions applies checked options. It logs an error and goes on with the rest.
+// applyOptions applies checked options. It logs an error and continues with the rest.
 func (s *Server) applyOptions(old, next *Options, st *setup) {
 	before := s.auth.Rules()
 	s.options.Store(next)
@@ -226,7 +226,7 @@ func (s *Server) reconfigureLog(old, next *Options) {
 	s.applyLevels()
 }
 
-// updateProcessFiles writes the pid and ports files anew if their places have changed.
+// updateProcessFiles rewrites the pid and ports files if their paths have changed.
 func (s *Server) updateProcessFiles(old, next *Options) {
 	if old.PidFile != next.PidFile {
 		if err := writePidFile(next.PidFile); err != nil {

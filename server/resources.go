@@ -14,7 +14,7 @@ const (
 	fallbackMemory = 256 << 20
 )
 
-// diskBytes returns the free bytes on a folder's disk.
+// diskBytes returns the free bytes on a directory's disk.
 func diskBytes(dir string) int64 {
 	if n, ok := vfs.Free(dir); ok {
 		return n

@@ -35,8 +35,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 	}, set), nil
 }
 
-// routeLeft tells the groups of replicated streams that a server is gone, so that they elect
-// new leaders at once.
+// routeLeft notifies the Raft groups that a server is gone, so that they elect new leaders at once.
 func (s *Server) routeLeft(server string) {
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		e.Node().NoteGone(server)
@@ -103,7 +102,7 @@ func compileLinkPermissions(p *conf.SubjectPermission) (*access.Permissions, err
 	})
 }
 
-// clusterNameBytes is the length of a name that is made up.
+// clusterNameBytes is the length of a generated name.
 const clusterNameBytes = 22
 
 // clusterChanged sends clients the new list of servers to connect to.

@@ -51,7 +51,7 @@ type Server struct {
 	monitor       *monitor.Monitor
 	system        *system.System   // nil without a system account
 	claimed       sync.Map         // *core.Account whose claims enable JetStream, here or elsewhere
-	unloaded      sync.Map         // accounts with streams that the log says cannot be loaded
+	unloaded      sync.Map         // accounts with streams whose failure to load has been logged
 	enabledLimits sync.Map         // *api.AccountLimits by the account's name, set by EnableJetStream
 	routes        *route.Manager   // nil without a cluster
 	gateways      *gateway.Manager // nil without gateways

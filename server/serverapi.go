@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// ServerInfo is the server that answers a request in the system account.
+// ServerInfo is the server that responds to a request in the system account.
 type ServerInfo struct {
 	Name         string            `json:"name"`
 	Host         string            `json:"host"`
@@ -23,38 +23,38 @@ type ServerInfo struct {
 	Time         time.Time         `json:"time"`
 }
 
-// ServerAPIAnswer is an answer to $SYS.REQ.SERVER.…: the data or an error.
+// ServerAPIAnswer is a response to $SYS.REQ.SERVER.…: the data or an error.
 type ServerAPIAnswer[T any] struct {
 	Server *ServerInfo `json:"server"`
 	Data   *T          `json:"data,omitempty"`
 	Error  *ApiError   `json:"error,omitempty"`
 }
 
-// The answers to each request.
+// The responses to each request.
 type (
-	// ServerAPIResponse answers what has no type of its own.
+	// ServerAPIResponse is the response to a request that has no type of its own.
 	ServerAPIResponse = ServerAPIAnswer[any]
-	// ServerAPIAccountzResponse answers ACCOUNTZ.
+	// ServerAPIAccountzResponse is the response to ACCOUNTZ.
 	ServerAPIAccountzResponse = ServerAPIAnswer[Accountz]
-	// ServerAPIVarzResponse answers VARZ.
+	// ServerAPIVarzResponse is the response to VARZ.
 	ServerAPIVarzResponse = ServerAPIAnswer[Varz]
-	// ServerAPIConnzResponse answers CONNZ.
+	// ServerAPIConnzResponse is the response to CONNZ.
 	ServerAPIConnzResponse = ServerAPIAnswer[Connz]
-	// ServerAPISubszResponse answers SUBSZ.
+	// ServerAPISubszResponse is the response to SUBSZ.
 	ServerAPISubszResponse = ServerAPIAnswer[Subsz]
-	// ServerAPIRoutezResponse answers ROUTEZ.
+	// ServerAPIRoutezResponse is the response to ROUTEZ.
 	ServerAPIRoutezResponse = ServerAPIAnswer[Routez]
-	// ServerAPIGatewayzResponse answers GATEWAYZ.
+	// ServerAPIGatewayzResponse is the response to GATEWAYZ.
 	ServerAPIGatewayzResponse = ServerAPIAnswer[Gatewayz]
-	// ServerAPILeafzResponse answers LEAFZ.
+	// ServerAPILeafzResponse is the response to LEAFZ.
 	ServerAPILeafzResponse = ServerAPIAnswer[Leafz]
-	// ServerAPIJszResponse answers JSZ.
+	// ServerAPIJszResponse is the response to JSZ.
 	ServerAPIJszResponse = ServerAPIAnswer[JSInfo]
-	// ServerAPIHealthzResponse answers HEALTHZ.
+	// ServerAPIHealthzResponse is the response to HEALTHZ.
 	ServerAPIHealthzResponse = ServerAPIAnswer[HealthStatus]
 )
 
-// EventFilterOptions select the servers that answer, by default all.
+// EventFilterOptions select the servers that respond, by default all.
 type EventFilterOptions struct {
 	Name       string   `json:"server_name,omitempty"`
 	Cluster    string   `json:"cluster,omitempty"`
@@ -64,49 +64,49 @@ type EventFilterOptions struct {
 	Domain     string   `json:"domain,omitempty"`
 }
 
-// VarzEventOptions ask for VARZ.
+// VarzEventOptions are the request for VARZ.
 type VarzEventOptions struct {
 	VarzOptions
 	EventFilterOptions
 }
 
-// ConnzEventOptions ask for CONNZ.
+// ConnzEventOptions are the request for CONNZ.
 type ConnzEventOptions struct {
 	ConnzOptions
 	EventFilterOptions
 }
 
-// SubszEventOptions ask for SUBSZ.
+// SubszEventOptions are the request for SUBSZ.
 type SubszEventOptions struct {
 	SubszOptions
 	EventFilterOptions
 }
 
-// RoutezEventOptions ask for ROUTEZ.
+// RoutezEventOptions are the request for ROUTEZ.
 type RoutezEventOptions struct {
 	RoutezOptions
 	EventFilterOptions
 }
 
-// GatewayzEventOptions ask for GATEWAYZ.
+// GatewayzEventOptions are the request for GATEWAYZ.
 type GatewayzEventOptions struct {
 	GatewayzOptions
 	EventFilterOptions
 }
 
-// LeafzEventOptions ask for LEAFZ.
+// LeafzEventOptions are the request for LEAFZ.
 type LeafzEventOptions struct {
 	LeafzOptions
 	EventFilterOptions
 }
 
-// JszEventOptions ask for JSZ.
+// JszEventOptions are the request for JSZ.
 type JszEventOptions struct {
 	JSzOptions
 	EventFilterOptions
 }
 
-// HealthzEventOptions ask for HEALTHZ.
+// HealthzEventOptions are the request for HEALTHZ.
 type HealthzEventOptions struct {
 	HealthzOptions
 	EventFilterOptions

@@ -27,7 +27,7 @@ func (s *Server) startSignalHandling(opts *Options) {
 	signalled.mu.Lock()
 	signalled.servers++
 	signalled.mu.Unlock()
-	signals := make(chan os.Signal, 8) // room for several at once
+	signals := make(chan os.Signal, 8) // buffers several that arrive at once
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	for sig := range moreSignals {
 		signal.Notify(signals, sig)
@@ -65,7 +65,7 @@ func (s *Server) handleSignal(sig os.Signal) {
 		return
 	}
 	if s.isLameDuck() && sig == syscall.SIGTERM {
-		return // a process manager sends it after SIGUSR2: lame duck mode goes on
+		return // a process manager sends it after SIGUSR2: lame duck mode continues
 	}
 	s.endProcess("shutdown", s.Shutdown)
 }

@@ -7,9 +7,8 @@ import (
 
 var errStreamsOn = errors.New("jetstream already enabled")
 
-// EnableJetStream switches JetStream on while the server runs. With a nil config it chooses
-// limits and folder as at a start. It returns an error if JetStream is on already, or if its
-// folder cannot be used.
+// EnableJetStream switches JetStream on while the server runs. With a nil config it chooses limits and
+// directory as at a start. It returns an error if JetStream is on already, or if its directory cannot be used.
 func (s *Server) EnableJetStream(config *JetStreamConfig) error {
 	return s.withReloadLock(func(old *Options) error {
 		switch {

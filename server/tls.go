@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
-// TLSConfigOpts say what GenTLSConfig makes.
+// TLSConfigOpts are the options of GenTLSConfig.
 type TLSConfigOpts struct {
 	CertFile string
 	KeyFile  string

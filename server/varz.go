@@ -98,7 +98,7 @@ type ProxyOptsVarz = monitor.ProxyOptsVarz
 // SlowConsumersStats counts slow consumers by kind of connection.
 type SlowConsumersStats = monitor.SlowConsumersStats
 
-// StaleConnectionStats counts connections that no longer answered, by kind.
+// StaleConnectionStats counts connections that stopped responding, by kind.
 type StaleConnectionStats SlowConsumersStats
 
 // ClusterOptsVarz is the cluster port of a server.
@@ -140,10 +140,10 @@ type JetStreamStats struct {
 	API            JetStreamAPIStats `json:"api"`
 }
 
-// JetStreamAPIStats count the calls of the JetStream API.
+// JetStreamAPIStats count the requests to the JetStream API.
 type JetStreamAPIStats = api.Stats
 
-// MetaClusterInfo describes the group of servers that keeps the list of streams.
+// MetaClusterInfo describes the meta group, which assigns streams to servers.
 type MetaClusterInfo struct {
 	Name     string      `json:"name,omitempty"`
 	Leader   string      `json:"leader,omitempty"`

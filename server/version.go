@@ -28,8 +28,8 @@ func Build() string {
 	return "unknown"
 }
 
-// moduleVersion returns the version of midge as a module, "" if it was built in a
-// folder without version control.
+// moduleVersion returns the version of midge as a module, "" if it was built in a directory without version
+// control.
 func moduleVersion(info *debug.BuildInfo) string {
 	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
 		if m.Path == module && m.Version != "(devel)" {
@@ -53,7 +53,7 @@ func commit(info *debug.BuildInfo) string {
 	return ""
 }
 
-// revision returns the commit for the log, which shows one as the reference does.
+// revision returns the commit for the log, which shows one as nats-server does.
 func revision() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		if c := commit(info); c != "" {

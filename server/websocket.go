@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// webHandshake is how long a request may take.
+// webHandshake is how long the handshake's request may take.
 const webHandshake = 2 * time.Second
 
 // mqttPath begins the paths that MQTT clients request. They are refused: they do not

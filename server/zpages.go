@@ -56,7 +56,7 @@ func (s *Server) Varz(*VarzOptions) (*Varz, error) { return convert[Varz](s.moni
 // Connz lists client connections.
 func (s *Server) Connz(o *ConnzOptions) (*Connz, error) { return queryPage[Connz](o, s.monitor.Connz) }
 
-// errNotLeader is returned for LeaderOnly if this server does not lead.
+// errNotLeader is returned for LeaderOnly if this server is not the leader.
 var errNotLeader = errors.New("this server does not lead")
 
 // Jsz describes the streams.

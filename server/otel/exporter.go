@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Enable has a server export spans, and returns what does it. Before Start.
+// Enable makes a server export spans, and returns the exporter. Call it before Start.
 func Enable(s *server.Server) *Exporter {
 	e := newExporter(s, os.Getenv)
 	s.ExportSpans(e)
@@ -28,14 +28,14 @@ type Exporter struct {
 	getenv   func(string) string
 	group    group.Group
 	inbox    *inbox
-	notice   chan struct{} // a message was refused
+	notice   chan struct{} // signals that a message was refused
 	stopping chan struct{}
 
 	state    atomic.Pointer[state] // nil while nothing is exported
-	rates    sync.Map              // *rates by the account's name
+	rates    sync.Map              // *rates by account name
 	messages [results]atomic.Int64
 
-	open deliveries // of the goroutine that makes spans
+	open deliveries // owned by the goroutine that makes spans
 
 	// Guarded by mu.
 	mu     sync.Mutex
@@ -48,10 +48,10 @@ type state struct {
 	settings *otlp.Settings
 	system   string // name of the system account
 	sender   *otlp.Sender
-	maker    *spans.Maker // of the goroutine that makes spans
+	maker    *spans.Maker // owned by the goroutine that makes spans
 }
 
-// result is what became of a message that could have been exported. [O-34]
+// result is the outcome for a message that could have been exported. [O-34]
 type result int
 
 const (
@@ -82,12 +82,12 @@ func (x *Exporter) Prepare(opts *server.Options) (apply func() (on bool), err er
 	}, nil
 }
 
-// apply makes settings count, nil for no export, and reports whether there is one.
+// apply installs settings, nil for no export, and reports whether spans are exported.
 func (x *Exporter) apply(settings *otlp.Settings, system string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if settings == nil || x.closed {
-		x.state.Store(nil) // the sender stays, for what waits
+		x.state.Store(nil) // the sender stays, to send what is queued
 		return false
 	}
 	sending := *settings
@@ -144,7 +144,7 @@ func (s *state) includes(account string) bool {
 	return slices.Contains(s.settings.Accounts, account)
 }
 
-// refuse counts a message that is not exported, and has it logged.
+// refuse counts a message that is not exported, and triggers the log line for it.
 func (x *Exporter) refuse(why result) {
 	x.messages[why].Add(1)
 	select {
@@ -175,7 +175,7 @@ func (x *Exporter) Close(within time.Duration) {
 	sender.Close(within)
 }
 
-// run makes spans until the exporter is closed and nothing waits.
+// run makes spans until the exporter is closed and the inbox is empty.
 func (x *Exporter) run() {
 	var t trouble
 	var list []work
@@ -210,7 +210,7 @@ func (x *Exporter) gather() {
 	}
 }
 
-// work makes spans of all that waits. It returns the list, to be used again.
+// work makes spans of everything in the inbox. It returns the slice for reuse.
 func (x *Exporter) work(list []work) []work {
 	list = x.inbox.takeAll(list)
 	defer clear(list) // or it keeps large headers until the next message comes
@@ -243,8 +243,8 @@ func (x *Exporter) send(s *state, w *work) {
 	x.messages[exported].Add(1)
 }
 
-// ids returns those that were announced. Beside somebody who speaks for the servers before,
-// the parent is the span that they have made up for the last of them. [O-17]
+// ids returns the span ids that were announced. If an external exporter makes the spans of the servers
+// upstream, the parent is the id that it derives for the last of them. [O-17]
 func (s *state) ids(e *trace.Export, m *trace.Message) spans.IDs {
 	ids := spans.IDs{Span: e.Span, Parent: e.Parent, Stream: func(event int) trace.SpanID {
 		n := 0

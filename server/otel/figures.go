@@ -5,7 +5,7 @@ import "github.com/midge-nats/midge/internal/otel/otlp"
 // Figure is one number about the export, named as Prometheus names it.
 type Figure struct {
 	Name   string
-	Result string // of what is counted, empty for what is measured
+	Result string // label of a counter, empty for a gauge
 	Value  int64
 }
 

@@ -7,28 +7,28 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Limits of what waits to become spans.
+// Limits on the inbox.
 const (
 	maxWaiting      = 4096
 	maxWaitingBytes = 8 << 20
 )
 
-// crowd is how much has to wait for somebody to be woken before the time. Until then
-// messages are gathered, for half the interval: to wake a goroutine for each costs more
-// than to make its spans, and so do spans that are made one at a time.
+// crowd is the amount of queued work at which the goroutine is woken early. Below it, messages are gathered
+// for half the interval: waking a goroutine for each message costs more than making its spans, and so does
+// making spans one at a time.
 const (
 	crowd      = 256
 	crowdBytes = 1 << 20
 )
 
-// work is a message that was admitted, or what became of a stored one.
+// work is an admitted message, or an event in the life of a stored one.
 type work struct {
 	server   *trace.Server
 	recorder *trace.Recorder // of a message
 	life     *trace.Life     // of a stored one
 }
 
-// account returns whose work it is.
+// account returns the account that the work belongs to.
 func (w *work) account() string {
 	if w.recorder == nil {
 		return w.life.Account
@@ -44,10 +44,10 @@ func (w *work) memory() int {
 	return w.recorder.Memory()
 }
 
-// inbox holds what waits to become spans. It is safe for concurrent use, and never makes
-// anybody wait. Each account has a share of it. [O-36]
+// inbox queues the work that is to become spans. It is safe for concurrent use, and never blocks. Each account
+// has a share of it. [O-36]
 type inbox struct {
-	signal chan struct{} // something is there, or a crowd
+	signal chan struct{} // the inbox is not empty, or has reached a crowd
 
 	// Guarded by mu.
 	mu   sync.Mutex
@@ -56,14 +56,14 @@ type inbox struct {
 	held map[string]otlp.Load // by account
 }
 
-// capacity is what an empty inbox has room for.
+// capacity is the size of the inbox.
 var capacity = otlp.Load{Count: maxWaiting, Bytes: maxWaitingBytes}
 
 func newInbox() *inbox {
 	return &inbox{signal: make(chan struct{}, 1), free: capacity, held: make(map[string]otlp.Load)}
 }
 
-// add reports whether there was room.
+// add queues work, and reports whether there was space for it.
 func (b *inbox) add(w work) bool {
 	account, more := w.account(), otlp.Load{Count: 1, Bytes: w.memory()}
 	b.mu.Lock()
@@ -84,7 +84,7 @@ func (b *inbox) add(w work) bool {
 	return true
 }
 
-// takeAll returns all that waits. The list before is given back for reuse.
+// takeAll returns all queued work. The caller passes the previous slice back for reuse.
 func (b *inbox) takeAll(before []work) []work {
 	b.mu.Lock()
 	defer b.mu.Unlock()

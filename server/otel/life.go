@@ -7,12 +7,11 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// maxOpen bounds the deliveries that are remembered until they are settled. Past it the
-// older half is forgotten: what becomes of those has no length.
+// maxOpen bounds the deliveries that are remembered until they are settled. Beyond it the older half is
+// forgotten, and their spans have no duration.
 const maxOpen = 1 << 15
 
-// deliveries are those that wait for an answer. They belong to the goroutine that makes
-// spans.
+// deliveries are those that await an acknowledgement. They belong to the goroutine that makes spans.
 type deliveries struct {
 	current, older map[delivery]opened
 }
@@ -23,7 +22,7 @@ type delivery struct {
 	seq                       uint64
 }
 
-// opened is when a message was handed out, for which time.
+// opened records when a message was delivered, and its delivery count.
 type opened struct {
 	at    time.Time
 	count uint64
@@ -47,14 +46,13 @@ func (d *deliveries) close(key delivery) (opened, bool) {
 	return opened{}, false
 }
 
-// settlements are the answers to a delivery.
+// settlements maps the kinds of acknowledgement to how they settle a delivery.
 var settlements = map[trace.LifeType]spans.Settled{
 	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Naked, trace.LifeTerm: spans.Termed,
 }
 
-// live makes the spans of what became of a stored message. A delivery is one from when
-// it was handed out until it was settled, by the consumer or by being made again.
-// [otel.md 10]
+// live makes the spans for an event in the life of a stored message. The span of a delivery lasts until the
+// consumer settles it or the message is redelivered. [otel.md 10]
 func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
 	key := delivery{l.Account, l.Stream, l.Consumer, l.Seq}
 	before, open := x.open.close(key)
@@ -63,13 +61,13 @@ func (x *Exporter) live(s *state, server *trace.Server, l *trace.Life) {
 	case open && settles:
 		x.addSpan(s, server, l, before.at, settled)
 		return
-	case open: // made again, or given up: nobody has answered
+	case open: // redelivered or given up without an acknowledgement
 		earlier := *l
 		earlier.Type, earlier.Deliveries = trace.LifeDeliver, before.count
 		x.addSpan(s, server, &earlier, before.at, spans.TimedOut)
 	}
-	// What begins here is bounded as everything that begins: a new consumer of an old
-	// stream has all its messages delivered once more. [O-36]
+	// New traces are rate-limited here too: a new consumer of an old stream gets all its messages delivered
+	// again. [O-36]
 	if !x.withinLimit(s, l.Account, false) {
 		x.refuse(overLimit)
 		return

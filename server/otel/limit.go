@@ -7,12 +7,11 @@ import (
 	"github.com/midge-nats/midge/internal/otel/otlp"
 )
 
-// announcedFactor is how many times an account's limit its announced messages may come: each server
-// of the system admits up to the limit. It is a last resort, for announcements that a client has
-// forged on a server that exports nothing.
+// announcedFactor multiplies an account's limit for announced messages: each server of the system admits up to
+// the limit. It is a last resort, for announcements that a client has forged on a server that exports nothing.
 const announcedFactor = 100
 
-// rates are those of one account.
+// rates are the rate limiters of one account.
 type rates struct{ begun, announced otlp.Rate }
 
 // withinLimit reports whether one more message of an account may be exported. One account cannot

@@ -2,15 +2,15 @@ package otel
 
 import "time"
 
-// calm is how long no message may be refused for a trouble to be over.
+// calm is the time without a refused message after which a trouble is over.
 const calm = 10 * time.Second
 
-// trouble is that messages are not exported: more come than may, or the queue is full.
-// It is logged once when it starts and once when it ends. [O-34]
+// trouble is a period in which messages are not exported, because they exceed the rate limit or the queue is
+// full. It is logged once when it starts and once when it ends. [O-34]
 type trouble struct {
-	check  <-chan time.Time // when to look again, nil without trouble
+	check  <-chan time.Time // when to check again, nil without trouble
 	before [results]int64   // counts when it began
-	last   [results]int64   // and when somebody looked last
+	last   [results]int64   // counts at the last check
 }
 
 func (x *Exporter) counts() (list [results]int64) {

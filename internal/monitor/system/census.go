@@ -95,7 +95,7 @@ func (s *System) askConns(p *core.Publisher, acc *core.Account) {
 	p.PublishInternalFor(core.IntentServer, s.account, []byte("$SYS.REQ.ACCOUNT."+acc.Name()+".CONNS"), []byte(s.connsInbox()), nil, nil)
 }
 
-// connsInbox returns the subject of their answers.
+// connsInbox returns the subject of their responses.
 func (s *System) connsInbox() string { return "$SYS._INBOX." + s.ShortName() + ".CONNS" }
 
 // handleConns handles another server's number of an account's connections.
@@ -137,11 +137,10 @@ func (s *System) forgetConns(gone []string) {
 	}
 }
 
-// applyRemoteConns tells an account its number of connections elsewhere, and closes excess
-// connections. All servers notice an excess at the same time, and must not all close it: so
-// each waits for those with higher ids, and acts only if they have not, for example because
-// they still have another limit.
-// census.mu is held.
+// applyRemoteConns gives an account its number of connections elsewhere, and closes excess connections. All
+// servers notice an excess at the same time, and must not all close it: so each waits for those with higher
+// ids, and acts only if they have not, for example because they still have another limit. census.mu is
+// held.
 func (s *System) applyRemoteConns(acc *core.Account, e *elsewhere) {
 	sum, before, leafnodes := 0, 0, 0
 	for id, n := range e.conns {

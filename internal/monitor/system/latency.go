@@ -32,7 +32,7 @@ type ServiceLatency struct {
 	Total       time.Duration   `json:"total"`
 }
 
-// latencyTexts describe the statuses of requests without an answer.
+// latencyTexts describe the statuses of requests without a response.
 var latencyTexts = map[core.LatencyStatus]string{
 	core.LatencyNoReply:        "Bad Request",
 	core.LatencyRequesterGone:  "Request Timeout",
@@ -40,11 +40,11 @@ var latencyTexts = map[core.LatencyStatus]string{
 	core.LatencyServiceTimeout: "Service Timeout",
 }
 
-// ShortName returns the name by which other servers report answers to this one.
+// ShortName returns the name by which other servers report responses to this one.
 func (s *System) ShortName() string { return token.ShortName(s.broker.Server().Name, 8) }
 
-// farLatency is the prefix of the subject, followed by a server's name, on which other
-// servers report answers to requests that it measures.
+// farLatency is the prefix of the subject, followed by a server's name, on which other servers report
+// responses to requests that it measures.
 const farLatency = "$SYS.LATENCY.M2."
 
 // farWait is how long the two halves of such a measurement wait for each other.
@@ -57,8 +57,8 @@ type farAnswer struct {
 	Latency ServiceLatency `json:"m2"`
 }
 
-// Measured publishes a measurement in the exporter's account. If a client of another
-// server answered, it waits a short time for the half from that server.
+// Measured publishes a measurement in the exporter's account. If a client of another server responded, it
+// waits a short time for the half from that server.
 func (s *System) Measured(m *core.Measurement) {
 	if m.RemoteRequest == "" {
 		s.publishLatency(m, nil)
@@ -75,7 +75,7 @@ func (s *System) Measured(m *core.Measurement) {
 	})
 }
 
-// Timed reports to another server an answer to a request that it measures.
+// Timed reports a response to the server that measures its request.
 func (s *System) Timed(a *core.TimedAnswer) {
 	subject := farLatency + a.Measurer
 	s.publish(subject, func() any {
@@ -86,7 +86,7 @@ func (s *System) Timed(a *core.TimedAnswer) {
 	})
 }
 
-// handleRemoteAnswers subscribes to the answers that other servers report.
+// handleRemoteAnswers subscribes to the responses that other servers report.
 func (s *System) handleRemoteAnswers() error {
 	sub, err := s.account.Handle(farLatency+s.ShortName(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		var a farAnswer

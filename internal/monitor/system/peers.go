@@ -26,7 +26,7 @@ type Peer struct {
 	Name, Cluster string
 	Domain        string // of JetStream
 	Streams       bool   // it has JetStream
-	Foreign       bool   // it has JetStream and is no midge
+	Foreign       bool   // it has JetStream and is not a midge
 
 	seen time.Time // when it sent something last
 }
@@ -124,8 +124,8 @@ func (s *System) WatchServers() error {
 	return nil
 }
 
-// StreamFlags are the flags of a midge with streams in its server block: that it has any, and that
-// snapshots are archives. Other servers have more. [trace.md 4]
+// StreamFlags are the flags of a midge with streams in its server block: JetStream, and binary snapshots.
+// nats-server sets more flags. [trace.md 4]
 const StreamFlags = 3
 
 // handleServerStatsz handles the statistics of another server. If it is new, this server publishes

@@ -21,7 +21,7 @@ type profileOptions struct {
 // maxProfile is the longest that a profile of the processor may take.
 const maxProfile = 15 * time.Second
 
-// profile is the answer to PROFILEZ: what "go tool pprof" reads, or why there is none.
+// profile is the response to PROFILEZ: what "go tool pprof" reads, or why there is none.
 type profile struct {
 	Profile []byte `json:"profile"`
 	Error   string `json:"error"`
@@ -34,8 +34,8 @@ func newProfile(text []byte, err error) profile {
 	return profile{Profile: text}
 }
 
-// profilez answers with a profile of the process, for "nats server request profile". A CPU
-// profile is taken on another goroutine, since it takes long. [M-17]
+// profilez responds with a profile of the process, for "nats server request profile". A CPU profile is taken
+// on another goroutine, since it takes long. [M-17]
 func (s *System) profilez(r *request) (any, error) {
 	o, err := options[profileOptions](r)
 	if err != nil {

@@ -28,14 +28,14 @@ type request struct {
 	conn    *core.Conn    // the requester's, nil when it is on another server
 }
 
-// answer returns the data of an answer; nil means that there is none.
+// answer returns the data of a response; nil means that there is none.
 type answer func(r *request) (any, error)
 
 // errNoAnswer is the error for a request that is not for this server.
 var errNoAnswer = fmt.Errorf("not asked")
 
-// serveRequests answers requests on a subject of an account. bare answers are sent
-// without the envelope of server and data.
+// serveRequests serves requests on a subject of an account. With bare, responses are sent without the envelope
+// of server and data.
 func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a answer) error {
 	sub, err := acc.Handle(subject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if len(m.Reply) == 0 {
@@ -55,7 +55,7 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a a
 	return nil
 }
 
-// sendAnswer sends what a asked for, or why it cannot be had. [M-16] [M-21]
+// sendAnswer calls a and sends its result or its error. [M-16] [M-21]
 func (s *System) sendAnswer(p *core.Publisher, r *request, bare bool, a answer) {
 	if !s.isAddressed(r) {
 		return
@@ -84,7 +84,7 @@ func (s *System) sendAnswer(p *core.Publisher, r *request, bare bool, a answer) 
 	s.send(p, r.account, r.reply, r.accept, nil, data)
 }
 
-// filter selects the servers that are to answer. [M-7]
+// filter selects the servers that are to respond. [M-7]
 type filter struct {
 	Name    string   `json:"server_name"`
 	Cluster string   `json:"cluster"`
@@ -141,7 +141,7 @@ func options[T any](r *request) (o T, err error) {
 	return o, nil
 }
 
-// withOptions makes an answer from a page that takes options.
+// withOptions makes a handler from a page that takes options.
 func withOptions[T any](page func(o T) (any, error)) answer {
 	return func(r *request) (any, error) {
 		o, err := options[T](r)
@@ -327,8 +327,7 @@ func (s *System) Imports(acc *core.Account) ([]*core.ServiceImport, error) {
 	return list, nil
 }
 
-// systemExport is how the system account exports its services: each server may
-// answer.
+// systemExport is how the system account exports its services: each server may respond.
 var systemExport = &core.Export{Subject: "$SYS.REQ.>", Service: true, Response: core.ResponseStream}
 
 // userInfoSubject is where users ask about themselves.

@@ -12,15 +12,14 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// The subjects for counting subscribers: for users of the system account, and between
-// servers. Both are answered in plain text.
+// The subjects for counting subscribers: for users of the system account, and between servers. Both respond in
+// plain text.
 const (
 	subscribersSubject = "$SYS.DEBUG.SUBSCRIBERS" // "subject [queue]"
 	ownSubscribers     = "$SYS.REQ.ACCOUNT.NSUBS" // JSON of interestOf
 )
 
-// countPatience is how long to wait for other servers. Those without subscribers may not
-// answer.
+// countPatience is how long to wait for other servers. Those without subscribers may not respond.
 const countPatience = 500 * time.Millisecond
 
 // interestOf is what is counted.
@@ -34,13 +33,13 @@ type interestOf struct {
 type counts struct {
 	mu   sync.Mutex // guards the fields below
 	last uint64
-	open map[string]*count // by the subject of the servers' answers
+	open map[string]*count // by the subject of the servers' responses
 }
 
 // count is one of them.
 type count struct {
 	reply     string // reply subject of the request
-	sum, left int    // subscribers so far, servers that have not answered
+	sum, left int    // subscribers so far, servers that have not responded
 }
 
 // countSubscribers subscribes to the requests that count the subscribers of a subject, here
@@ -109,7 +108,7 @@ func (s *System) countAll(p *core.Publisher, i *interestOf, inbox, reply string)
 	})
 }
 
-// begin adds a count and returns the subject for the servers' answers.
+// begin adds a count and returns the subject for the servers' responses.
 func (l *counts) begin(inbox string, c *count) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,7 +121,7 @@ func (l *counts) begin(inbox string, c *count) string {
 	return which
 }
 
-// add takes one server's answer and returns the count if that was the last.
+// add adds one server's response and returns the count if that was the last.
 func (l *counts) add(which string, n int) *count {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -17,8 +17,8 @@ type Survey struct {
 	sub    *core.Subscription
 }
 
-// NewSurvey returns a survey whose answers are given to receive, with the name of the page that
-// they are of. It may be called by several goroutines and must not take long.
+// NewSurvey returns a survey whose responses are passed to receive, with the name of the page that they belong
+// to. It may be called by several goroutines and must not take long.
 func (s *System) NewSurvey(receive func(page string, answer []byte)) (*Survey, error) {
 	v := &Survey{system: s, inbox: "$SYS._INBOX." + s.ShortName() + ".PAGES." + strconv.FormatUint(s.surveys.Add(1), 10) + "."}
 	var err error
@@ -32,9 +32,8 @@ func (s *System) NewSurvey(receive func(page string, answer []byte)) (*Survey, e
 	return v, nil
 }
 
-// Ask requests pages by their names, such as ROUTEZ, each with its options. The answers go to
-// receive. All requests are sent together, so that none shows up as pending bytes in the answer to
-// another.
+// Ask requests pages by their names, such as ROUTEZ, each with its options. The responses go to receive. All
+// requests are sent together, so that none shows up as pending bytes in the response to another.
 func (v *Survey) Ask(pages map[string]any) error {
 	questions := make(map[string][]byte, len(pages))
 	for page, options := range pages {
@@ -52,5 +51,5 @@ func (v *Survey) Ask(pages map[string]any) error {
 	return nil
 }
 
-// Close ends the survey. Answers that are on their way may still be received.
+// Close ends the survey. Responses that are on their way may still be received.
 func (v *Survey) Close() { v.system.account.Unhandle(v.sub) }

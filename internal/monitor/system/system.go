@@ -20,8 +20,7 @@ type Server interface {
 	Reload() error
 	// SendLameDuck asks a client to go elsewhere, and reports whether it is here.
 	SendLameDuck(id uint64) bool
-	// Claim is what the server tells others about serving streams, nil if it
-	// does not.
+	// Claim returns the server's claim to serve streams, nil if it serves none.
 	Claim() *api.Claim
 	// ServerSeen is called with the claim of another server, nil if that serves no streams.
 	ServerSeen(name, domain string, c *api.Claim)
@@ -45,7 +44,7 @@ type System struct {
 	halves            latencyHalves
 	census            census
 	counts            counts
-	surveys           atomic.Uint64 // that there were
+	surveys           atomic.Uint64 // the number of surveys so far
 
 	mu   sync.Mutex // guards the field below
 	subs []handled

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 )
 
-// UserInfo is the answer to a user's request about itself. [M-13]
+// UserInfo is the response to a user's request about itself. [M-13]
 type UserInfo struct {
 	User        string           `json:"user"`
 	Account     string           `json:"account"`
@@ -24,7 +24,7 @@ type UserPermissions struct {
 	Responses *Responses `json:"responses,omitempty"`
 }
 
-// Responses are the answers that a user may send where it may not publish.
+// Responses are the responses that a user may send where it may not publish.
 type Responses struct {
 	Max int           `json:"max"`
 	TTL time.Duration `json:"ttl"`
@@ -36,7 +36,7 @@ type AllowDeny struct {
 	Deny  []string `json:"deny,omitempty"`
 }
 
-// userInfo answers on the server that the requester is connected to.
+// userInfo responds on the server that the requester is connected to.
 func (s *System) userInfo(r *request) (any, error) {
 	if r.conn == nil || r.conn.Grant() == nil {
 		return nil, errNoAnswer
