@@ -44,9 +44,9 @@ type Account struct {
 	handlersMu        sync.Mutex // guards the field below; taken before any interestMu
 	importingHandlers map[*Subscription]struct{}
 
-	remoteMembers    atomic.Int64   // queue subscriptions that links hold
-	singleAnswerSubs atomic.Int64   // subscriptions that match individual responses
-	measuredReplies  latencyReplies // its users' requests that are measured
+	remoteMembers      atomic.Int64   // queue subscriptions that links hold
+	singleResponseSubs atomic.Int64   // subscriptions that match individual responses
+	measuredReplies    latencyReplies // its users' requests that are measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.
 	interestMu     sync.Mutex

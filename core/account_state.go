@@ -47,7 +47,7 @@ func (p *Publisher) switchAccount(acc *Account) *accountState {
 // match returns the subscriptions that match subject, using the publisher's own cache.
 func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscription] {
 	if len(subject) > 0 && subject[0] == replyPrefix[0] {
-		subject = acc.answerLookupSubject(subject)
+		subject = acc.responseLookupSubject(subject)
 	}
 	return p.state(acc).cache.Match(acc.subs, subject)
 }

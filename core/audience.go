@@ -54,9 +54,9 @@ var leafnodeKinds = setOf(KindLeafHub, KindLeafSpoke)
 // advertisedToRoutes are the links whose interest is sent to the cluster. [L-12]
 var advertisedToRoutes = setOf(KindLeafHub)
 
-// alwaysAnswered are the links that get replies to their service requests, whatever the reply's
+// alwaysGetReplies are the links that get replies to their service requests, whatever the reply's
 // origin. [L-11]
-var alwaysAnswered = setOf(KindLeafSpoke)
+var alwaysGetReplies = setOf(KindLeafSpoke)
 
 // advertisedToLeafnodes lists the kinds whose interest is sent to a leafnode. A hub sends all
 // interest; a spoke sends its own and that of its own leafnodes. [leafnode.md 7.1]

@@ -283,7 +283,7 @@ func TestSlowConsumerCountsOnce(t *testing.T) {
 
 // Answers count like messages: who sends PINGs and never reads is a slow
 // consumer too. [P-24]
-func TestSlowConsumerOfAnswers(t *testing.T) {
+func TestSlowConsumerOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		m := b.join(KindClient, "")

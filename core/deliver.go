@@ -14,7 +14,7 @@ import (
 func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if c := p.conn; c != nil && m.From == p.kind {
 		if t := c.requestTimes.Load(); t != nil {
-			c.reportAnswerTime(t, m)
+			c.reportResponseTime(t, m)
 		}
 	}
 	reserved := mayBeReserved(m.Subject)

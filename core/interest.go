@@ -18,8 +18,8 @@ func (a *Account) insertSubscription(s *Subscription) error {
 		return err
 	}
 	a.broker.subscriptions.Add(1)
-	if a.matchesSingleAnswers(s.subject) {
-		a.singleAnswerSubs.Add(1)
+	if a.matchesSingleResponses(s.subject) {
+		a.singleResponseSubs.Add(1)
 	}
 	a.reportInterestLocked(s, s.weight.Load())
 	return nil
@@ -38,8 +38,8 @@ func (a *Account) removeFromIndex(s *Subscription) {
 	defer a.interestMu.Unlock()
 	if a.subs.Remove(s.subject, s.queue, s) {
 		a.broker.subscriptions.Add(-1)
-		if a.matchesSingleAnswers(s.subject) {
-			a.singleAnswerSubs.Add(-1)
+		if a.matchesSingleResponses(s.subject) {
+			a.singleResponseSubs.Add(-1)
 		}
 		a.reportInterestLocked(s, -s.weight.Load())
 	}

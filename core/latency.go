@@ -75,8 +75,8 @@ func (ms *Measurement) finish(b *Broker, status LatencyStatus) {
 	b.latencies.Measured(ms)
 }
 
-// finishAnswered completes the measurement with a response; delivered is whether the requester got it.
-func (ms *Measurement) finishAnswered(p *Publisher, m *Msg, delivered bool) {
+// finishWithResponse completes the measurement with a response; delivered is whether the requester got it.
+func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) {
 	if ms.replyInterest && !delivered {
 		ms.finish(p.broker, LatencyRequesterGone)
 		return

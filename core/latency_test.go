@@ -45,7 +45,7 @@ func (b *bench) measures() func() []*Measurement {
 
 // A measured request says when it was sent, how long its answer took and who
 // gave it.
-func TestLatencyOfAnswer(t *testing.T) {
+func TestLatencyOfResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		measured := b.measures()
@@ -95,7 +95,7 @@ func TestLatencyOfSomeRequests(t *testing.T) {
 }
 
 // Requests that get no answer are reported with the reason.
-func TestLatencyWithoutAnswer(t *testing.T) {
+func TestLatencyWithoutResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		measured := b.measures()

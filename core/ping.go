@@ -193,17 +193,17 @@ func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
 
 // AwaitRoutes waits, up to timeout, for a round trip on every route. After it the other servers know of all
 // earlier subscriptions here, and what they had sent before has been published here. [JC-40]
-func (b *Broker) AwaitRoutes(patience time.Duration) { b.AwaitRoutesTo("", patience) }
+func (b *Broker) AwaitRoutes(timeout time.Duration) { b.AwaitRoutesTo("", timeout) }
 
 // AwaitRoutesTo is AwaitRoutes for the routes to the server with a name, "" for all.
-func (b *Broker) AwaitRoutesTo(server string, patience time.Duration) {
+func (b *Broker) AwaitRoutesTo(server string, timeout time.Duration) {
 	var probes []<-chan struct{}
 	for key := range b.routes.Range {
 		if c := key.(*Conn); server == "" || c.Name() == server {
 			probes = append(probes, c.Probe())
 		}
 	}
-	late := time.After(patience)
+	late := time.After(timeout)
 	for _, done := range probes {
 		select {
 		case <-done:

@@ -27,8 +27,8 @@ func (c *Conn) noteRequestTime(reply []byte) {
 	t.Begin(reply)
 }
 
-// reportAnswerTime reports how long the client took, if m is the response to a timed request.
-func (c *Conn) reportAnswerTime(t *requestTimes, m *Msg) {
+// reportResponseTime reports how long the client took, if m is the response to a timed request.
+func (c *Conn) reportResponseTime(t *requestTimes, m *Msg) {
 	if !isLatencyReply(m.Subject) {
 		return
 	}

@@ -47,7 +47,7 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 
 // An answer that comes back is mapped as a message of the asking account; one that
 // the mapping loses goes nowhere.
-func TestAnswerIsMapped(t *testing.T) {
+func TestResponseIsMapped(t *testing.T) {
 	b := newBench(t)
 	b.share("IMP", "EXP", false)
 	maps, err := subject.NewMappings([]subject.Mapping{

@@ -139,7 +139,7 @@ func TestResponsesAreForgotten(t *testing.T) {
 
 // Answers are seen by everybody who listens to them: to all, or to a single one as
 // some servers behind leafnodes do. [leafnode.md 7.1]
-func TestAnswersAreOverheard(t *testing.T) {
+func TestResponsesAreOverheard(t *testing.T) {
 	b := newBench(t)
 	b.imports("svc", "", new(Export))
 	svc, asker, spy := b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindClient, "EXP")
@@ -165,7 +165,7 @@ func TestAnswersAreOverheard(t *testing.T) {
 		}
 		spy.UnsubscribeSID([]byte(sid), 0)
 	}
-	if n := svc.Account().singleAnswerSubs.Load(); n != 0 {
+	if n := svc.Account().singleResponseSubs.Load(); n != 0 {
 		t.Errorf("%d subscriptions to single answers are left", n)
 	}
 }

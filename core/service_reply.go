@@ -91,13 +91,13 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 			n.role, n.position = m.role, m.position
 			p.NoteWritten(n)
 		}
-		delivered = goesOn && copyAnswer(n, m) && p.Publish(n)
+		delivered = goesOn && copyResponse(n, m) && p.Publish(n)
 	}
 	p.popImport(n)
 	switch {
 	case im == nil || m.Trace != nil && m.Trace.Only():
 	case more != nil && more.measurement != nil:
-		more.measurement.finishAnswered(p, m, delivered)
+		more.measurement.finishWithResponse(p, m, delivered)
 	case more != nil && more.returns != nil:
 		if more.returns.Returned(m.Payload()) {
 			t.remove(id) // the last one [T-46]
@@ -122,9 +122,9 @@ func (m *Msg) applyMappings() bool {
 	return !lost
 }
 
-// copyAnswer sets n to the header and payload of a response m. Its trace ends here; a message that is only
-// traced ends too, and copyAnswer returns false. [T-48]
-func copyAnswer(n, m *Msg) bool {
+// copyResponse sets n to the header and payload of a response m. Its trace ends here; a message that is only
+// traced ends too, and copyResponse returns false. [T-48]
+func copyResponse(n, m *Msg) bool {
 	r := m.Trace
 	if r == nil {
 		n.Wire, n.HdrLen, n.HdrText, n.SizeText = m.Wire, m.HdrLen, m.HdrText, m.SizeText
@@ -135,21 +135,21 @@ func copyAnswer(n, m *Msg) bool {
 	return !r.Only()
 }
 
-// answerLookupSubject returns the subject by which a response's receivers are looked up. Each response has its
+// responseLookupSubject returns the subject by which a response's receivers are looked up. Each response has its
 // own subject, but all have the same receivers, the response table and wildcard subscriptions, so one subject
 // for all of them means one entry in the match cache. That does not work while anybody subscribes to
 // individual responses, as some servers behind leafnodes do.
-func (a *Account) answerLookupSubject(subject []byte) []byte {
+func (a *Account) responseLookupSubject(subject []byte) []byte {
 	t := a.responses.Load()
-	if t == nil || len(subject) != len(t.prefix)+token.Bytes || !bytes.HasPrefix(subject, t.prefix) || a.singleAnswerSubs.Load() > 0 {
+	if t == nil || len(subject) != len(t.prefix)+token.Bytes || !bytes.HasPrefix(subject, t.prefix) || a.singleResponseSubs.Load() > 0 {
 		return subject
 	}
 	return t.lookupSubject
 }
 
-// matchesSingleAnswers reports whether a pattern names the token of a response, and so matches only some
+// matchesSingleResponses reports whether a pattern names the token of a response, and so matches only some
 // responses of the account's services.
-func (a *Account) matchesSingleAnswers(pattern string) bool {
+func (a *Account) matchesSingleResponses(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false
 	}

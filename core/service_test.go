@@ -88,7 +88,7 @@ func TestServiceWithoutResponder(t *testing.T) {
 
 // A stream of answers goes on until an empty message, and each puts the end off.
 //
-func TestServiceStreamOfAnswers(t *testing.T) {
+func TestServiceStreamOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.imports("svc", "", &Export{Response: ResponseStream, Threshold: time.Second})
@@ -244,7 +244,7 @@ func TestServiceImportsChange(t *testing.T) {
 	first := set(make1("a", ""), make1("b", "c"))
 	second := set(make1("b", "c"), make1("d", ""))
 	if len(second) != 2 || second[0] != first[1] || second[1] == first[0] {
-		t.Error("an import that stays was made anew, or one that is new was not")
+		t.Error("an import that stays was recreated, or one that is new was not")
 	}
 	for subj, want := range map[string]bool{"a": false, "b": false, "c": true, "d": true} {
 		if acc.HasInterest([]byte(subj)) != want {

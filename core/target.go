@@ -36,7 +36,7 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.returnsToHub(sub, m) {
 		return false
 	}
-	return mayReach(m.From, c.Kind()) || alwaysAnswered&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
+	return mayReach(m.From, c.Kind()) || alwaysGetReplies&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
 }
 
 // returnsToHub reports whether m came from the hub that holds a subscription, and would go back

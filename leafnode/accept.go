@@ -175,8 +175,8 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if err := c.conn.Bind(grant); err != nil {
 		return err
 	}
-	c.account, c.cluster, c.foreign = grant.Account, said.Cluster, said.RemoteAccount
-	c.conn.SetRemoteAccount(c.foreign)
+	c.account, c.cluster, c.remoteAccount = grant.Account, said.Cluster, said.RemoteAccount
+	c.conn.SetRemoteAccount(c.remoteAccount)
 	c.isolated = own.Isolate || said.Isolate
 	c.Parser.ConnectFirst = false
 	if err := c.setSpokePermissions(grant.Permissions, said); err != nil {

@@ -28,10 +28,10 @@ type Conn struct {
 	dialer     *dialer    // of the remote, whose goroutine is the read loop
 
 	// Set on registration and immutable from then on.
-	account *core.Account
-	cluster string // of the other server
-	origin  []byte // the same, for messages
-	foreign string // the account that it is bound to on the other server
+	account       *core.Account
+	cluster       string // of the other server
+	origin        []byte // the same, for messages
+	remoteAccount string // the account that it is bound to on the other server
 	// extendsDomain is set for a link of the system account within one JetStream domain: the other
 	// server sends API requests on behalf of all accounts.
 	extendsDomain bool

@@ -139,7 +139,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 		return nil
 	}
 	c.stopTimer()
-	c.foreign = info.RemoteAccount
-	c.conn.SetRemoteAccount(c.foreign)
+	c.remoteAccount = info.RemoteAccount
+	c.conn.SetRemoteAccount(c.remoteAccount)
 	return c.manager.register(c)
 }

@@ -122,7 +122,7 @@ func (c *Conn) isIgnoredThere(i link.Interest) bool {
 // Accounts names the accounts at both ends, the hub's first; once if they are
 // called the same.
 func (c *Conn) Accounts() string {
-	hub, spoke := c.account.Name(), c.foreign
+	hub, spoke := c.account.Name(), c.remoteAccount
 	if c.Spoke() {
 		hub, spoke = spoke, hub
 	}

@@ -22,8 +22,8 @@ type Proxy struct {
 	Timeout  time.Duration // for its response
 }
 
-// maxProxyAnswer bounds the head of a proxy's response, in bytes.
-const maxProxyAnswer = 32 << 10
+// maxProxyResponse bounds the head of a proxy's response, in bytes.
+const maxProxyResponse = 32 << 10
 
 // dial reaches the port of a hub, by way of the remote's proxy if it has one.
 func (d *dialer) dial(u *url.URL) (net.Conn, error) {
@@ -61,7 +61,7 @@ func (p *Proxy) connect(nc net.Conn, hub string) error {
 	if err := req.Write(nc); err != nil {
 		return err
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(byteByByte{nc}, maxProxyAnswer)), req)
+	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(byteByByte{nc}, maxProxyResponse)), req)
 	switch {
 	case err != nil:
 		return err

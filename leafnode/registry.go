@@ -78,7 +78,7 @@ func (m *Manager) unregister(c *Conn) {
 // replaces reports whether an accepted connection is of the same server, for the same
 // accounts, as an older one.
 func (c *Conn) replaces(o *Conn) bool {
-	return c.remote == nil && o.remote == nil && c.foreign != "" && o.foreign == c.foreign && o.cluster == c.cluster && o.conn.Name() == c.conn.Name()
+	return c.remote == nil && o.remote == nil && c.remoteAccount != "" && o.remoteAccount == c.remoteAccount && o.cluster == c.cluster && o.conn.Name() == c.conn.Name()
 }
 
 var errDuplicate = &protocol.Error{Text: "Duplicate Remote LeafNode Connection", Close: true, Reason: protocol.DuplicateRemoteLeafnodeConnection}

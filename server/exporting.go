@@ -35,8 +35,8 @@ type SpanExporter interface {
 // environment configure it. Call it before Start.
 func (s *Server) ExportSpans(e SpanExporter) { s.exporter = e }
 
-// exportPatience is how long a shutdown waits for the collector. [O-33]
-const exportPatience = 5 * time.Second
+// exportTimeout is how long a shutdown waits for the collector. [O-33]
+const exportTimeout = 5 * time.Second
 
 // startExport starts the export of spans, if it is configured.
 func (s *Server) startExport(opts *Options) error {
@@ -73,6 +73,6 @@ func (s *Server) prepareExport(opts *Options) (apply func(), err error) {
 // stopExport flushes the buffered spans. Nothing is published any more.
 func (s *Server) stopExport() {
 	if s.exporter != nil {
-		s.exporter.Close(exportPatience)
+		s.exporter.Close(exportTimeout)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// takeOverStreams migrates the streams that a nats-server has left in this server's store directory, and then
+// migrateStreams migrates the streams that a nats-server has left in this server's store directory, and then
 // starts JetStream.
-func (s *Server) takeOverStreams(opts *Options) error {
+func (s *Server) migrateStreams(opts *Options) error {
 	if err := s.checkClientPort(opts); err != nil {
 		return err
 	}
@@ -52,18 +52,18 @@ func (s *Server) monitoredStreams() monitor.Streams {
 		return nil
 	}
 	if text := e.Migrating(); text != "" {
-		return takingOver{e, text}
+		return migrating{e, text}
 	}
 	return s.streams()
 }
 
-// takingOver is an engine during the migration, whose progress it reports as its health.
-type takingOver struct {
+// migrating is an engine during the migration, whose progress it reports as its health.
+type migrating struct {
 	*jetstream.Engine
 	text string
 }
 
 // Health implements monitor.Streams.
-func (t takingOver) Health(string, string, string) []api.HealthProblem {
+func (t migrating) Health(string, string, string) []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: t.text}}
 }

@@ -59,8 +59,8 @@ func containerBytes(root fs.FS) int64 {
 // nats-server may have its streams there.
 func streamBytes(dir string) (used int64) {
 	accounts := filepath.Join(dir, "jetstream")
-	for _, account := range folders(accounts) {
-		for _, stream := range folders(filepath.Join(accounts, account)) {
+	for _, account := range subdirs(accounts) {
+		for _, stream := range subdirs(filepath.Join(accounts, account)) {
 			stream = filepath.Join(accounts, account, stream)
 			_, err := os.Stat(filepath.Join(stream, "stream.meta"))
 			if err != nil {
@@ -80,8 +80,8 @@ func streamBytes(dir string) (used int64) {
 	return used
 }
 
-// folders returns the names of the directories in dir.
-func folders(dir string) (names []string) {
+// subdirs returns the names of the directories in dir.
+func subdirs(dir string) (names []string) {
 	list, err := os.ReadDir(dir)
 	if err != nil {
 		return nil

@@ -46,7 +46,7 @@ func (s *Server) recallStreams(opts *Options) (wait bool, err error) {
 			return true, nil
 		}
 	}
-	return false, s.takeOverStreams(opts)
+	return false, s.migrateStreams(opts)
 }
 
 // seekStreams serves streams unless another server announces that it does.
@@ -55,16 +55,16 @@ func (s *Server) seekStreams(opts *Options) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return s.takeOverStreams(opts)
+		return s.migrateStreams(opts)
 	case <-s.jetstream.Load().Standby().Replaced():
 	case <-s.stopping:
 	}
 	return nil
 }
 
-// replaceForeign waits on standby until the last nats-server with JetStream is gone, and then serves
+// replaceNATSServers waits on standby until the last nats-server with JetStream is gone, and then serves
 // streams: that is how a cluster is replaced server by server.
-func (s *Server) replaceForeign(e *jetstream.Engine) {
+func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	select {
 	case <-s.ready: // the engine has finished starting
 	case <-s.stopping:
@@ -95,7 +95,7 @@ func (s *Server) replaceForeign(e *jetstream.Engine) {
 	s.jetstream.Store(next)
 	next.EnableAll(e)
 	s.broker.SetServer(s.serverBlock(opts))
-	if err := s.takeOverStreams(opts); err != nil {
+	if err := s.migrateStreams(opts); err != nil {
 		s.log.Errorf("JetStream: %v", err)
 	}
 }
@@ -134,7 +134,7 @@ func (m member) ServerSeen(name, domain string, c *api.Claim) {
 		e.Stop()
 		m.system.PublishStatsz()
 		if sharesStreams(m.getOpts()) {
-			m.replaceForeign(e)
+			m.replaceNATSServers(e)
 		}
 	})
 }

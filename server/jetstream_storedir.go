@@ -51,7 +51,7 @@ func (s *Server) JetStreamIsLeader() bool {
 func (s *Server) streamsDir(opts *Options) string {
 	if dir := filepath.Clean(opts.StoreDir); opts.StoreDir != "" {
 		above := filepath.Dir(dir)
-		if filepath.Base(dir) == streamsFolder && exists(filepath.Join(above, lockFile)) && !exists(filepath.Join(dir, streamsFolder)) {
+		if filepath.Base(dir) == streamsDirName && exists(filepath.Join(above, lockFile)) && !exists(filepath.Join(dir, streamsDirName)) {
 			return above
 		}
 		return opts.StoreDir
@@ -68,7 +68,7 @@ func (s *Server) streamsDir(opts *Options) string {
 // a new one if another server uses that, as when tests of several packages run at once. A new directory is
 // written to the caller's options, so that a restart with them finds its streams. [E-3]
 func (s *Server) findStoreDir(opts *Options) error {
-	if opts.StoreDir != "" || isFolderFree(s.streamsDir(opts)) {
+	if opts.StoreDir != "" || isDirFree(s.streamsDir(opts)) {
 		return nil
 	}
 	dir, err := os.MkdirTemp("", "nats-")
@@ -84,8 +84,8 @@ func (s *Server) findStoreDir(opts *Options) error {
 	return s.enableJetStream(opts)
 }
 
-// isFolderFree reports whether no other server uses a directory.
-func isFolderFree(dir string) bool {
+// isDirFree reports whether no other server uses a directory.
+func isDirFree(dir string) bool {
 	disk := vfs.OS{}
 	if disk.MkdirAll(dir) != nil {
 		return false
@@ -101,9 +101,9 @@ func exists(name string) bool {
 
 // What a server creates in its store_dir: the directory of the streams, and its own files.
 const (
-	streamsFolder = "jetstream"
-	lockFile      = "LOCK"
-	reserveFile   = "reserve"
+	streamsDirName = "jetstream"
+	lockFile       = "LOCK"
+	reserveFile    = "reserve"
 )
 
 // removeEmptyStoreDir removes the directory that findStoreDir has made, if there are no streams in it.

@@ -176,7 +176,7 @@ func TestPortsThatCannotBe(t *testing.T) {
 
 // An address that leads nowhere is not advertised: the server does not start. One
 // that cannot tell its ports serves all the same. [C-8] [C-13]
-func TestAddressesToTell(t *testing.T) {
+func TestAnnouncedAddresses(t *testing.T) {
 	if _, err := server.NewServer(&server.Options{DontListen: true, ClientAdvertise: "host:b"}); err == nil || !strings.Contains(err.Error(), "client_advertise") {
 		t.Errorf("it advertises host:b: %v", err)
 	}

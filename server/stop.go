@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// stopPatience is the time after which a shutdown logs the goroutines that it waits for.
-const stopPatience = 5 * time.Second
+// stopWarnAfter is the time after which a shutdown logs the goroutines that it waits for.
+const stopWarnAfter = 5 * time.Second
 
 // Shutdown stops the server and waits for all its goroutines. It closes the listeners,
 // announces the shutdown in the system account, flushes and closes connections, and
@@ -51,7 +51,7 @@ func (s *Server) Shutdown() {
 	}
 	s.broker.CloseAll(protocol.ServerShutdown)
 	s.stopMonitoring()
-	hung := time.AfterFunc(stopPatience, func() { s.log.Warnf("Shutdown still waits for: %v", s.goroutines) })
+	hung := time.AfterFunc(stopWarnAfter, func() { s.log.Warnf("Shutdown still waits for: %v", s.goroutines) })
 	s.goroutines.Wait()
 	hung.Stop()
 	s.stopExport()

@@ -30,9 +30,9 @@ type elsewhere struct {
 // population is how many connections an account has on a server.
 type population struct{ clients, leafnodes int }
 
-// settlePatience is how long a server waits for others to close an account's excess
+// settleTimeout is how long a server waits for others to close an account's excess
 // connections.
-const settlePatience = 200 * time.Millisecond
+const settleTimeout = 200 * time.Millisecond
 
 // LimitsChanged is called when an account's limits have changed. [M-8]
 func (s *System) LimitsChanged(acc *core.Account) {
@@ -156,7 +156,7 @@ func (s *System) applyRemoteConns(acc *core.Account, e *elsewhere) {
 		return
 	}
 	e.settling = true
-	time.AfterFunc(settlePatience, func() {
+	time.AfterFunc(settleTimeout, func() {
 		s.census.mu.Lock()
 		defer s.census.mu.Unlock()
 		e.settling = false

@@ -8,12 +8,12 @@ import (
 )
 
 // commands returns the services of the system account that change a server. [M-14]
-func (s *System) commands() map[string]answer {
+func (s *System) commands() map[string]handler {
 	type target struct {
 		CID uint64 `json:"cid"`
 	}
 	done := func() any { return envelope{"server": s.serverBlock()} }
-	return map[string]answer{
+	return map[string]handler{
 		"RELOAD": func(*request) (any, error) {
 			if err := s.server.Reload(); err != nil {
 				return nil, err

@@ -50,8 +50,8 @@ const farLatency = "$SYS.LATENCY.M2."
 // farWait is how long the two halves of such a measurement wait for each other.
 const farWait = 2 * time.Second
 
-// farAnswer is the half of a measurement from the responder's server.
-type farAnswer struct {
+// remoteHalf is the half of a measurement from the responder's server.
+type remoteHalf struct {
 	Account string         `json:"account"`
 	Request string         `json:"req_id"` // its reply subject
 	Latency ServiceLatency `json:"m2"`
@@ -79,17 +79,17 @@ func (s *System) Measured(m *core.Measurement) {
 func (s *System) Timed(a *core.TimedAnswer) {
 	subject := farLatency + a.Measurer
 	s.publish(subject, func() any {
-		return &farAnswer{a.Account.Name(), a.Request, ServiceLatency{
+		return &remoteHalf{a.Account.Name(), a.Request, ServiceLatency{
 			Status: int(core.LatencyOK), Responder: s.RequestInfo(a.Responder, ""), Start: a.Start.UTC(),
 			Service: max(0, a.Total-a.Responder.RTT()), Total: a.Total,
 		}}
 	})
 }
 
-// handleRemoteAnswers subscribes to the responses that other servers report.
-func (s *System) handleRemoteAnswers() error {
+// handleRemoteHalves subscribes to the responses that other servers report.
+func (s *System) handleRemoteHalves() error {
 	sub, err := s.account.Handle(farLatency+s.ShortName(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		var a farAnswer
+		var a remoteHalf
 		if err := json.Unmarshal(m.Payload(), &a); err != nil || a.Request == "" {
 			return true
 		}
@@ -126,7 +126,7 @@ func (h *latencyHalves) addLocal(m *core.Measurement) *ServiceLatency {
 }
 
 // addRemote adds the other half and returns this server's, nil if it is not there yet.
-func (h *latencyHalves) addRemote(a *farAnswer) *core.Measurement {
+func (h *latencyHalves) addRemote(a *remoteHalf) *core.Measurement {
 	return h.matchHalf(a.Request, half{far: &a.Latency}).near
 }
 

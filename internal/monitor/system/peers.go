@@ -17,9 +17,9 @@ const (
 	shutdownSuffix = ".SHUTDOWN"
 )
 
-// peerPatience is the time after which a silent server is removed: three missing
+// peerTimeout is the time after which a silent server is removed: three missing
 // statistics.
-const peerPatience = 3 * statszInterval
+const peerTimeout = 3 * statszInterval
 
 // Peer is another server of the system.
 type Peer struct {
@@ -74,7 +74,7 @@ func (p *peers) removeSilent() (gone []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, x := range p.seen {
-		if time.Since(x.seen) > peerPatience {
+		if time.Since(x.seen) > peerTimeout {
 			delete(p.seen, id)
 			gone = append(gone, id)
 		}

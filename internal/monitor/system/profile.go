@@ -62,7 +62,7 @@ func (s *System) profilez(r *request) (any, error) {
 			s.send(p, r.account, r.reply, r.accept, nil, data)
 		})
 	})
-	return nil, errNoAnswer
+	return nil, errNoResponse
 }
 
 // lookUpProfile returns one of the profiles that are there at any time, such as heap.

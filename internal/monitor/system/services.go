@@ -28,15 +28,15 @@ type request struct {
 	conn    *core.Conn    // the requester's, nil when it is on another server
 }
 
-// answer returns the data of a response; nil means that there is none.
-type answer func(r *request) (any, error)
+// handler returns the data of a response; nil means that there is none.
+type handler func(r *request) (any, error)
 
-// errNoAnswer is the error for a request that is not for this server.
-var errNoAnswer = fmt.Errorf("not asked")
+// errNoResponse is the error for a request that is not for this server.
+var errNoResponse = fmt.Errorf("not asked")
 
 // serveRequests serves requests on a subject of an account. With bare, responses are sent without the envelope
 // of server and data.
-func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a answer) error {
+func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a handler) error {
 	sub, err := acc.Handle(subject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if len(m.Reply) == 0 {
 			return true
@@ -45,7 +45,7 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a a
 			subject: string(m.Subject), reply: string(m.Reply), payload: bytes.Clone(m.Payload()),
 			accept: string(protocol.HeaderValue(m.Header(), trace.AcceptEncodingHeader)), account: acc, conn: p.Conn(),
 		}
-		s.jobs.Push(func(p *core.Publisher) { s.sendAnswer(p, r, bare, a) })
+		s.jobs.Push(func(p *core.Publisher) { s.sendResponse(p, r, bare, a) })
 		return true
 	})
 	if err != nil {
@@ -55,8 +55,8 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a a
 	return nil
 }
 
-// sendAnswer calls a and sends its result or its error. [M-16] [M-21]
-func (s *System) sendAnswer(p *core.Publisher, r *request, bare bool, a answer) {
+// sendResponse calls a and sends its result or its error. [M-16] [M-21]
+func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, a handler) {
 	if !s.isAddressed(r) {
 		return
 	}
@@ -66,7 +66,7 @@ func (s *System) sendAnswer(p *core.Publisher, r *request, bare bool, a answer) 
 		err = failed
 	}
 	switch {
-	case errors.Is(err, errNoAnswer):
+	case errors.Is(err, errNoResponse):
 		return
 	case err != nil:
 		code := http.StatusInternalServerError
@@ -142,7 +142,7 @@ func options[T any](r *request) (o T, err error) {
 }
 
 // withOptions makes a handler from a page that takes options.
-func withOptions[T any](page func(o T) (any, error)) answer {
+func withOptions[T any](page func(o T) (any, error)) handler {
 	return func(r *request) (any, error) {
 		o, err := options[T](r)
 		if err != nil {
@@ -181,17 +181,17 @@ func (s *System) startServices() error {
 			return err
 		}
 	}
-	if err := s.handleRemoteAnswers(); err != nil {
+	if err := s.handleRemoteHalves(); err != nil {
 		return err
 	}
 	return s.countSubscribers()
 }
 
 // pages returns the monitoring pages by the last token of their subject. [M-6]
-func (s *System) pages() map[string]answer {
+func (s *System) pages() map[string]handler {
 	m := s.monitor
 	none := struct{}{}
-	return map[string]answer{
+	return map[string]handler{
 		"IDZ": func(*request) (any, error) {
 			b := s.broker.Server()
 			return map[string]string{"name": b.Name, "host": b.Host, "id": b.ID}, nil
@@ -208,7 +208,7 @@ func (s *System) pages() map[string]answer {
 		"JSZ": withOptions(func(o api.JszOptions) (any, error) {
 			p := m.Jsz(o)
 			if o.LeaderOnly && !p.Leads(s.broker.Server().Name) {
-				return nil, errNoAnswer
+				return nil, errNoResponse
 			}
 			return p, nil
 		}),
@@ -234,10 +234,10 @@ func expvars() any {
 }
 
 // accountServices returns the services about one account, or all. [M-11]
-func (s *System) accountServices() map[string]answer {
+func (s *System) accountServices() map[string]handler {
 	m := s.monitor
 	const prefix = "$SYS.REQ.ACCOUNT."
-	return map[string]answer{
+	return map[string]handler{
 		prefix + "*.CONNZ": func(r *request) (any, error) {
 			o, err := options[monitor.ConnzOptions](r)
 			if err != nil {
@@ -294,7 +294,7 @@ func (s *System) accountServices() map[string]answer {
 			name, _ := accountOf(r.subject, prefix)
 			acc := s.broker.LookupAccount(name)
 			if acc == nil {
-				return nil, errNoAnswer
+				return nil, errNoResponse
 			}
 			return s.connsEvent(monitor.StatOf(acc)), nil
 		},

@@ -202,7 +202,7 @@ func TestCommands(t *testing.T) {
 }
 
 // Answers are compressed for who accepts it. [M-15]
-func TestCompressedAnswers(t *testing.T) {
+func TestCompressedResponses(t *testing.T) {
 	b := newBench(t, true)
 	got := b.request("$SYS.REQ.SERVER.NID.VARZ", "NATS/1.0\r\nAccept-Encoding: snappy\r\n\r\n", "")
 	if got.header != "NATS/1.0\r\nContent-Encoding: snappy\r\n\r\n" {
@@ -240,7 +240,7 @@ func TestSubscribersCount(t *testing.T) {
 
 // A request without a reply subject does nothing, and a stopped system answers
 // nobody.
-func TestNoReplyNoAnswer(t *testing.T) {
+func TestNoReplySubjectNoResponse(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.account, "_INBOX.>")
 	b.asker.PublishInternalFor(core.IntentServer, b.account, []byte("$SYS.REQ.SERVER.NID.RELOAD"), nil, nil, nil)

@@ -19,8 +19,8 @@ const (
 	ownSubscribers     = "$SYS.REQ.ACCOUNT.NSUBS" // JSON of interestOf
 )
 
-// countPatience is how long to wait for other servers. Those without subscribers may not respond.
-const countPatience = 500 * time.Millisecond
+// countTimeout is how long to wait for other servers. Those without subscribers may not respond.
+const countTimeout = 500 * time.Millisecond
 
 // interestOf is what is counted.
 type interestOf struct {
@@ -99,7 +99,7 @@ func (s *System) countAll(p *core.Publisher, i *interestOf, inbox, reply string)
 	}
 	which := s.counts.begin(inbox, c)
 	p.PublishInternalFor(core.IntentServer, s.account, []byte(ownSubscribers), []byte(which), nil, question)
-	time.AfterFunc(countPatience, func() {
+	time.AfterFunc(countTimeout, func() {
 		s.jobs.Push(func(p *core.Publisher) {
 			if c := s.counts.end(which); c != nil {
 				s.sendCount(p, c.reply, c.sum)

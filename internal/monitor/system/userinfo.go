@@ -39,7 +39,7 @@ type AllowDeny struct {
 // userInfo responds on the server that the requester is connected to.
 func (s *System) userInfo(r *request) (any, error) {
 	if r.conn == nil || r.conn.Grant() == nil {
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
 	g := r.conn.Grant()
 	u := &UserInfo{User: g.User, Account: g.Account.Name(), AccountName: g.Account.DisplayName(), UserName: g.UserName}
