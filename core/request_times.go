@@ -2,8 +2,64 @@ package core
 
 import (
 	"bytes"
+	"sync"
 	"time"
+
+	"github.com/midge-nats/midge/protocol"
 )
+
+// latencyMark ends the reply subjects of requests that are measured. The name of the measuring server precedes
+// it: "_R_.XXXXXX.YYYYYY.NNNNNNNN.T".
+const latencyMark = ".T"
+
+const latencyReplyPrefix = protocol.ServiceReplyPrefix
+
+// isLatencyReply reports whether a reply subject belongs to a measured request.
+func isLatencyReply(reply []byte) bool {
+	return len(reply) > len(latencyReplyPrefix)+len(latencyMark) && string(reply[len(reply)-len(latencyMark):]) == latencyMark && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
+}
+
+// requestTimes records when a client was sent the requests that other servers measure, until it responds.
+type requestTimes struct {
+	mu      sync.Mutex
+	started map[string]time.Time // by reply subject
+}
+
+// When there are maxRequestTimes entries, those older than requestTimeLifetime are removed. If none is that
+// old, further requests are not timed.
+const (
+	requestTimeLifetime = 2 * time.Minute
+	maxRequestTimes     = 4096
+)
+
+// Begin records that the client is being sent a request.
+func (t *requestTimes) Begin(reply []byte) {
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.started == nil {
+		t.started = make(map[string]time.Time)
+	}
+	if len(t.started) >= maxRequestTimes {
+		for reply, began := range t.started {
+			if now.Sub(began) > requestTimeLifetime {
+				delete(t.started, reply)
+			}
+		}
+	}
+	if len(t.started) < maxRequestTimes {
+		t.started[string(reply)] = now
+	}
+}
+
+// End returns when the client was sent the request with this reply subject, and forgets it.
+func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	began, found = t.started[string(reply)]
+	delete(t.started, string(reply))
+	return began, found
+}
 
 // TimedAnswer is the time that a client of this server took to respond to a request that another server
 // measures.
