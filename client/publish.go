@@ -105,7 +105,7 @@ func (c *Conn) reservedSubject(s []byte) bool {
 		return false
 	}
 	acc := c.conn.Account()
-	return protocol.ForGateways(s) || hasPrefix(s, protocol.GroupPrefix) && acc != c.server.system() || acc.ForServersOnly(s)
+	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && acc != c.server.system() || acc.ForServersOnly(s)
 }
 
 // reservedReply reports whether a reply subject is reserved.
@@ -113,9 +113,5 @@ func reservedReply(s []byte) bool {
 	if len(s) < 4 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
 		return false
 	}
-	return hasPrefix(s, protocol.ServiceReplyPrefix) || protocol.ForGateways(s) || len(s) > len(protocol.StreamPrefix) && hasPrefix(s, protocol.StreamPrefix)
-}
-
-func hasPrefix(s []byte, prefix string) bool {
-	return len(s) >= len(prefix) && string(s[:len(prefix)]) == prefix
+	return subject.HasPrefix(s, protocol.ServiceReplyPrefix) || protocol.ForGateways(s) || len(s) > len(protocol.StreamPrefix) && subject.HasPrefix(s, protocol.StreamPrefix)
 }

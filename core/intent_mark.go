@@ -1,5 +1,7 @@
 package core
 
+import "github.com/midge-nats/midge/internal/pubsub/subject"
+
 // Hot path.
 
 // A message from a leafnode passes the mappings and imports of the server that receives it, which
@@ -24,7 +26,7 @@ func (t *linkTarget) markIntent(m *Msg) {
 		return
 	}
 	for _, prefix := range unmarked {
-		if hasPrefix(m.Subject, prefix) && m.intent != IntentAPIResponse {
+		if subject.HasPrefix(m.Subject, prefix) && m.intent != IntentAPIResponse {
 			return
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"encoding/binary"
 	"math"
 	"sync"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // A direct get may be served by any replica, and must not miss what was acknowledged to its connection. So the
@@ -170,7 +172,7 @@ const (
 
 // isPositionMark reports whether the name of a queue group has the form of a position.
 func isPositionMark(name []byte) bool {
-	return len(name) == positionMarkBytes && hasPrefix(name, positionPrefix)
+	return len(name) == positionMarkBytes && subject.HasPrefix(name, positionPrefix)
 }
 
 // markPosition adds m's position, if it has one, to the target's queue groups. A leafnode has other

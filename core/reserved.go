@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -87,16 +88,16 @@ func (a *Account) classify(s []byte) subjectClass {
 	rest, ok := cutPrefix(s, "$SYS.")
 	switch {
 	case !ok:
-	case hasPrefix(s, ReplicationPrefix):
+	case subject.HasPrefix(s, ReplicationPrefix):
 		return classReplication
-	case hasPrefix(rest, "REQ."):
+	case subject.HasPrefix(rest, "REQ."):
 		return classRequest
 	case !a.system.Load():
-	case hasPrefix(rest, "SERVER."), hasPrefix(rest, "LATENCY.M2."):
+	case subject.HasPrefix(rest, "SERVER."), subject.HasPrefix(rest, "LATENCY.M2."):
 		return classServerEvent
-	case hasPrefix(rest, "_INBOX.") && bytes.HasSuffix(rest, []byte(".CONNS")):
+	case subject.HasPrefix(rest, "_INBOX.") && bytes.HasSuffix(rest, []byte(".CONNS")):
 		return classServerResponse
-	case hasPrefix(rest, "ACCOUNT."), hasPrefix(rest, "DEBUG."): // claims updates, and counts of subscribers
+	case subject.HasPrefix(rest, "ACCOUNT."), subject.HasPrefix(rest, "DEBUG."): // claims updates, and counts of subscribers
 		return classRequest
 	}
 	return classOrdinary
@@ -105,20 +106,20 @@ func (a *Account) classify(s []byte) subjectClass {
 // classifyJetStream returns the class of a subject by what follows "$JS.".
 func classifyJetStream(s []byte) subjectClass {
 	switch {
-	case hasPrefix(s, "FC."), hasPrefix(s, "SNAPSHOT.ACK."):
+	case subject.HasPrefix(s, "FC."), subject.HasPrefix(s, "SNAPSHOT.ACK."):
 		return classFlowControl
-	case hasPrefix(s, "ACK."), hasPrefix(s, "SNAPSHOT.RESTORE."):
+	case subject.HasPrefix(s, "ACK."), subject.HasPrefix(s, "SNAPSHOT.RESTORE."):
 		return classRequest
 	}
 	request, ok := cutPrefix(s, "API.")
 	if !ok { // the API of a domain
 		request, ok = cutPrefix(s[bytes.IndexByte(s, '.')+1:], "API.")
 	}
-	if !ok || hasPrefix(request, "$KV.") || hasPrefix(request, "$OBJ.") { // writes to another domain's buckets
+	if !ok || subject.HasPrefix(request, "$KV.") || subject.HasPrefix(request, "$OBJ.") { // writes to another domain's buckets
 		return classOrdinary
 	}
 	for _, prefix := range sourcingRequests {
-		if hasPrefix(request, prefix) {
+		if subject.HasPrefix(request, prefix) {
 			return classSourcing
 		}
 	}
@@ -168,14 +169,14 @@ func (p *Publisher) admitReserved(m *Msg) bool {
 // Besides replication, the system account carries all accounts' API requests and their responses.
 func (a *Account) privatePrefix(s []byte) string {
 	switch {
-	case hasPrefix(s, ReplicationPrefix):
+	case subject.HasPrefix(s, ReplicationPrefix):
 		return ReplicationPrefix
 	case !a.system.Load():
-	case hasPrefix(s, apiPrefix):
+	case subject.HasPrefix(s, apiPrefix):
 		return apiPrefix
-	case hasPrefix(s, replyPrefix):
+	case subject.HasPrefix(s, replyPrefix):
 		return replyPrefix
-	case IsGatewayReply(s) && hasPrefix(PlainReply(s), replyPrefix):
+	case IsGatewayReply(s) && subject.HasPrefix(PlainReply(s), replyPrefix):
 		return protocol.GatewayReplyPrefix
 	}
 	return ""
@@ -229,12 +230,8 @@ func (a *Account) isPlain(s []byte) bool {
 	return !mayBeReserved(s) || a.classify(s) == classOrdinary && a.privatePrefix(s) == ""
 }
 
-func hasPrefix(s []byte, prefix string) bool {
-	return len(s) >= len(prefix) && string(s[:len(prefix)]) == prefix
-}
-
 func cutPrefix(s []byte, prefix string) (rest []byte, ok bool) {
-	if !hasPrefix(s, prefix) {
+	if !subject.HasPrefix(s, prefix) {
 		return s, false
 	}
 	return s[len(prefix):], true

@@ -146,7 +146,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 // isGatewayAck reports whether m is an acknowledgement or a flow control response that another
 // cluster has sent to a mapped reply, as it does while a consumer is new. [G-35]
 func (m *Msg) isGatewayAck() bool {
-	return m.ToGateways && (hasPrefix(m.Subject, ackPrefix) || m.Account.classify(m.Subject) == classFlowControl)
+	return m.ToGateways && (subject.HasPrefix(m.Subject, ackPrefix) || m.Account.classify(m.Subject) == classFlowControl)
 }
 
 // traceRequest records the import in the message's trace, if it has one, and reports whether the message

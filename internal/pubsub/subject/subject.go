@@ -122,6 +122,12 @@ func Matches[L, P Bytes](literal L, pattern P) bool {
 	}
 }
 
+// HasPrefix is bytes.HasPrefix for a prefix that is a string. It is inlined, so that a constant prefix is
+// compared without a call.
+func HasPrefix(s []byte, prefix string) bool {
+	return len(s) >= len(prefix) && string(s[:len(prefix)]) == prefix
+}
+
 // tokenEnd returns the index of the separator that ends the token starting at
 // start, or the length of s.
 func tokenEnd[S Bytes](s S, start int) int {
