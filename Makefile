@@ -43,7 +43,7 @@ bench-compare: build ## measure beside nats-server and update docs/reference/per
 	peer=$$(.ci/peers | grep /nats-server-v) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/reference/performance.md \
 		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
 
-pictures: build ## take the pictures of the README anew, with chromium
+pictures: build ## retake the pictures of the README, with chromium
 	MIDGE_PICTURES=$(CURDIR)/docs/images MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/browser
 
 planted: ## plant defects in replication, one at a time, and see that tests find them

@@ -70,7 +70,7 @@ func (b *bench) Closed(c *core.Conn, reason protocol.CloseReason) {
 	b.closed[c.ID()] = reason
 }
 
-// reason waits until a connection has ended and tells why.
+// reason waits until a connection has ended and returns why.
 func (b *bench) reason(cid uint64) string {
 	b.t.Helper()
 	for began := time.Now(); time.Since(began) < 10*time.Second; <-time.After(time.Millisecond) {

@@ -191,7 +191,7 @@ func pingIntervalChanges(t *testing.T, none time.Duration) {
 }
 
 // The read loop closes for the reason that an operation, a peer or the parser
-// gives, and tells the peer what there is to tell.
+// gives, and sends the peer the error, if there is one.
 func TestReadLoopCloses(t *testing.T) {
 	for input, want := range map[string]string{
 		"PING\r\nSUB a 1\r\nPING\r\n":  "PONG\r\n -ERR 'Invalid Subject'\r\n PONG\r\n Client Closed", // an error that does not close

@@ -80,7 +80,7 @@ func (b *bench) linkTo(account, subj string, headers bool) *member {
 	return m
 }
 
-// checkOne checks that one message was written and that its control line tells
+// checkOne checks that one message was written and that its control line has
 // the sizes of exactly what follows.
 func (m *member) checkOne(want string) {
 	m.bench.t.Helper()

@@ -22,7 +22,7 @@ func (p *Parser) Lead() []byte {
 }
 
 // Repeat reads a complete message that begins with lead, which Lead has returned for an earlier one; headers
-// says whether that one had a header block. It sets HdrLen, Size, Wire and Rest, and leaves the other fields
+// is whether that one had a header block. It sets HdrLen, Size, Wire and Rest, and leaves the other fields
 // as they were. It returns the number of bytes consumed; after 0 the caller must use Next instead.
 func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	start := len(lead)

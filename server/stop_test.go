@@ -20,7 +20,7 @@ func (n stuckNetwork) Dial(addr string, timeout time.Duration) (net.Conn, error)
 	return n.deadNetwork.Dial(addr, timeout)
 }
 
-// A shutdown that hangs tells the operator what it waits for, and goes on.
+// A shutdown that hangs logs what it waits for, and keeps waiting.
 func TestShutdownNamesWhatDoesNotEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := server.NewServer(&server.Options{

@@ -96,7 +96,7 @@ func TestTestConfig(t *testing.T) {
 	}
 }
 
-// Before a reload -t says whether the server could take the file. [C-17] [C-19]
+// Before a reload -t reports whether the server could take the file. [C-17] [C-19]
 func TestTestReload(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {

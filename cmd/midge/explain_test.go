@@ -73,7 +73,7 @@ func TestExplainDocument(t *testing.T) {
 	golden(t, doc, strings.Join(blocks, "```"))
 }
 
-// The exit status tells scripts, and the answer can be had as data.
+// The exit status is for scripts, and the result is available as JSON.
 func TestExplainForScripts(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const config = "accounts { A { users: [ {user: a, password: p, permissions: {publish: x} } ] } }\n"

@@ -69,7 +69,7 @@ This needs a user of the system account.`,
 	return c
 }
 
-// survivor is a surviving replica: its server has responded.
+// survivor is a replica whose server has responded.
 type survivor struct {
 	server, id string
 	*api.RaftGroup

@@ -177,7 +177,7 @@ func within(path string, patterns []string) bool {
 	})
 }
 
-// listed is what the go command tells about a package.
+// listed is what the go command reports about a package.
 type listed struct {
 	ImportPath string
 	Imports    []string

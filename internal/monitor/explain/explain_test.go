@@ -55,7 +55,7 @@ func told(a *explain.Answer) string {
 	return strings.Join(text, " ")
 }
 
-// A configuration tells who may get a message: behind mappings, each with its
+// A configuration determines who may get a message: behind mappings, each with its
 // share, through chains of service imports, and by stream imports.
 func TestConfiguration(t *testing.T) {
 	w := explain.New(load(t), nil, nil)

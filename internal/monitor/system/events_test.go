@@ -69,7 +69,7 @@ func TestConnectionEvents(t *testing.T) {
 }
 
 // A leafnode comes and goes like a client, and counts for its account. A hub that
-// this server dialed is only counted: the hub tells who came. [M-8]
+// this server dialed is only counted: the hub publishes the event. [M-8]
 func TestLeafnodeEvents(t *testing.T) {
 	for kind, want := range map[core.Kind][]string{
 		core.KindLeafHub: {"CONNS 1", "CONNECT Leafnode", "CONNS 0", "DISCONNECT Leafnode"}, core.KindLeafSpoke: {"CONNS 1", "CONNS 0", "DISCONNECT Leafnode"},

@@ -51,7 +51,7 @@ func TestServiceLatency(t *testing.T) {
 	}
 }
 
-// farHalf is what the responder's server tells of an answer.
+// farHalf is what the responder's server reports about a response.
 const farHalf = `{"account":"EXP","req_id":"_R_.a.b.c.T","m2":{"status":200,"responder":{"acc":"EXP","user":"far","rtt":500},"service":4000,"total":4500}}`
 
 // When a client of another server answers, both servers' halves become one
@@ -87,7 +87,7 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 	}
 }
 
-// A responder's server that tells nothing is not waited for long. [A-14]
+// A responder's server that reports nothing is not waited for long. [A-14]
 func TestLatencyOfSilentServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, true)

@@ -28,7 +28,7 @@ type request struct {
 	conn    *core.Conn    // the requester's, nil when it is on another server
 }
 
-// handler returns the data of a response; nil means that there is none.
+// handler serves a request, and returns the data of the response; nil means that there is none.
 type handler func(r *request) (any, error)
 
 // errNoResponse is the error for a request that is not for this server.
@@ -55,7 +55,7 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a h
 	return nil
 }
 
-// sendResponse calls a and sends its result or its error. [M-16] [M-21]
+// sendResponse runs a handler and sends its result or its error. [M-16] [M-21]
 func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, a handler) {
 	if !s.isAddressed(r) {
 		return

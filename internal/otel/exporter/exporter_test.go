@@ -179,7 +179,7 @@ func TestKeptMessagesWaitForTheCollector(t *testing.T) {
 	})
 }
 
-// More than the limit is left out whole, and the log tells it once.
+// More than the limit is left out whole, and that is logged once.
 func TestLimitOfMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &collector{t: t, status: http.StatusOK}

@@ -18,7 +18,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 )
 
-// Limits of what is read of an answer, in bytes. [O-31]
+// Limits of what is read of a response, in bytes. [O-31]
 const (
 	maxResponse        = 4 << 20
 	maxResponseHeaders = 64 << 10
@@ -47,7 +47,7 @@ func newTransport(c *tls.Config) *http.Transport {
 	}
 }
 
-// response is a collector's answer to a batch.
+// response is a collector's response to a batch.
 type response struct {
 	status     int // 0 if there was none
 	err        error
@@ -133,7 +133,7 @@ func newRequest(batch []entry) *collectorpb.ExportTraceServiceRequest {
 	return r
 }
 
-// readResponse reads an answer, which is not trusted.
+// readResponse reads a response, which is not trusted.
 func readResponse(res *http.Response) response {
 	a := response{status: res.StatusCode, retryAfter: res.Header.Get("Retry-After")}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponse+1))

@@ -344,7 +344,7 @@ func TestDialIsPicky(t *testing.T) {
 	}
 }
 
-// FuzzAccept has a stranger ask for anything. The answer says whether there is a
+// FuzzAccept sends arbitrary requests. The response shows whether there is a
 // connection, and who cannot be understood gets none.
 func FuzzAccept(f *testing.F) {
 	for _, headers := range []map[string]string{

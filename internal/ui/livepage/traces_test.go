@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A program sends two messages with one traceparent, to different servers. What those tell comes
+// A program sends two messages with one traceparent, to different servers. Their traces come
 // first, and in the other order. Each message gets its own.
 func TestTracesOfOneSpan(t *testing.T) {
 	const context = `"traceparent": ["00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"]`
