@@ -10,7 +10,9 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 // can only lose rights by a mark, so marks need no trust. [P-31]
 
 // intentMarks are the queue names, for the intents that are limited.
-var intentMarks = [IntentServer + 1]string{IntentOutput: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S"}
+var intentMarks = [IntentServer + 1]string{
+	IntentOutput: "$_O", IntentAPIResponse: "$_A", IntentFlowControl: "$_F", IntentSourcing: "$_S", intentRemoteEvent: "$_E",
+}
 
 // unmarked are the prefixes of most output, which nobody maps to an API: inboxes, the responses of
 // imports, and deliveries to mirrors and sources. API responses are marked all the same, since

@@ -97,6 +97,9 @@ func (c *Conn) sendDenied(subject []byte, queue string) string {
 	return trace.NotDeliveredPublishDenied
 }
 
+// MaySend reports whether the permissions of a link let this server send it a subject.
+func (c *Conn) MaySend(subject []byte) bool { return c.sendDenied(subject, "") == "" }
+
 // MayAnswer reports whether the other server of a link may publish to a subject because
 // it was sent a request with that reply subject, and uses up that permission.
 func (c *Conn) MayAnswer(subject []byte) bool {

@@ -36,6 +36,8 @@ const (
 	IntentFlowControl
 	// IntentSourcing is for the requests by which a mirror or source manages its consumer.
 	IntentSourcing
+	// intentRemoteEvent is for the events of a server that cannot get this server's API requests.
+	intentRemoteEvent
 	// IntentServer is for requests and events whose subject the server itself has chosen.
 	IntentServer
 )
@@ -60,6 +62,7 @@ var ownReach = [...]uint8{
 	IntentAPIResponse: 1 << classOrdinary,
 	IntentFlowControl: 1<<classOrdinary | 1<<classFlowControl,
 	IntentSourcing:    1<<classOrdinary | 1<<classSourcing,
+	intentRemoteEvent: 1<<classOrdinary | 1<<classServerEvent,
 	IntentServer:      0xff,
 }
 
@@ -71,17 +74,26 @@ const apiPrefix = protocol.StreamPrefix + "API."
 // MarkSystem makes a the system account.
 func (a *Account) MarkSystem() { a.system.Store(true) }
 
+// IsSystem reports whether a is the system account.
+func (a *Account) IsSystem() bool { return a.system.Load() }
+
 // mayBeReserved is a quick test that nearly all subjects fail, inboxes included.
 func mayBeReserved(s []byte) bool {
 	return len(s) > len(replyPrefix) && (s[0] == '$' || s[0] == '_' && s[1] != 'I')
 }
 
-// classify returns the class of a subject in the account. A gateway's reply prefix is ignored,
-// since the server that it names publishes the message without it.
-func (a *Account) classify(s []byte) subjectClass {
+// FinalSubject returns a subject without the reply prefixes of gateways. The server that such a
+// prefix names publishes the message without it, so every check applies to what follows.
+func FinalSubject(s []byte) []byte {
 	for IsGatewayReply(s) {
 		s = PlainReply(s)
 	}
+	return s
+}
+
+// classify returns the class of a subject in the account.
+func (a *Account) classify(s []byte) subjectClass {
+	s = FinalSubject(s)
 	if rest, ok := cutPrefix(s, protocol.StreamPrefix); ok {
 		return classifyJetStream(rest)
 	}
@@ -111,10 +123,7 @@ func classifyJetStream(s []byte) subjectClass {
 	case subject.HasPrefix(s, "ACK."), subject.HasPrefix(s, "SNAPSHOT.RESTORE."):
 		return classRequest
 	}
-	request, ok := cutPrefix(s, "API.")
-	if !ok { // the API of a domain
-		request, ok = cutPrefix(s[bytes.IndexByte(s, '.')+1:], "API.")
-	}
+	request, ok := cutAPI(s)
 	if !ok || subject.HasPrefix(request, "$KV.") || subject.HasPrefix(request, "$OBJ.") { // writes to another domain's buckets
 		return classOrdinary
 	}
@@ -124,6 +133,34 @@ func classifyJetStream(s []byte) subjectClass {
 		}
 	}
 	return classRequest
+}
+
+// cutAPI cuts "API." or "<domain>.API." from what follows "$JS.".
+func cutAPI(s []byte) (request []byte, ok bool) {
+	if request, ok = cutPrefix(s, "API."); ok {
+		return request, true
+	}
+	return cutPrefix(s[bytes.IndexByte(s, '.')+1:], "API.")
+}
+
+// IsSystemAPI reports whether a is the system account and a subject belongs to the JetStream API of
+// any domain. The request info of such a message selects the account that the request acts on.
+func (a *Account) IsSystemAPI(s []byte) bool {
+	if !a.system.Load() {
+		return false
+	}
+	rest, ok := cutPrefix(FinalSubject(s), protocol.StreamPrefix)
+	if ok {
+		_, ok = cutAPI(rest)
+	}
+	return ok
+}
+
+// importsSystemAPI reports whether a stream import would give m to a leafnode's subscription as an
+// API request of the system account, with whatever request info its publisher chose.
+func (p *Publisher) importsSystemAPI(sub *Subscription, m *Msg) bool {
+	acc := sub.original.acc
+	return acc.system.Load() && acc.IsSystemAPI(p.localSubject(sub.imported, m.Subject))
 }
 
 // sourcingRequests are the prefixes of the API requests in classSourcing.
@@ -158,8 +195,8 @@ func (p *Publisher) admitReserved(m *Msg) bool {
 		p.Drop(m, drops.PublishDenied, nil)
 		return false
 	}
-	// Behind a route, a system user's claim to ask for another account would look like an import's.
-	if m.From.IsClient() && m.importedBy == nil && acc.privatePrefix(m.Subject) == apiPrefix && protocol.HasIdentity(m.Header(), requestInfo) {
+	// Behind a link, a system user's claim to ask for another account would look like an import's.
+	if m.From.IsClient() && m.importedBy == nil && acc.IsSystemAPI(m.Subject) && protocol.HasIdentity(m.Header(), requestInfo) {
 		m.SetRequestInfo(`{"acc":` + strconv.Quote(acc.name) + "}")
 	}
 	return true
@@ -216,8 +253,19 @@ func leafnodeMayHear(pattern string) bool {
 	return !strings.HasPrefix(pattern, ReplicationPrefix)
 }
 
-// SetRelaysAPI lets a leafnode link carry the JetStream API's responses to other accounts.
-func (c *Conn) SetRelaysAPI() { c.relaysAPI.Store(true) }
+// SetRelaysAPI sets whether a leafnode link carries the JetStream API's responses to other accounts.
+func (c *Conn) SetRelaysAPI(relays bool) { c.relaysAPI.Store(relays) }
+
+// MarkRemoteEvent records that m, if it is a server's event, came by a link that does not carry
+// this server's API requests. The mark travels on with the message.
+func (m *Msg) MarkRemoteEvent() {
+	if m.intent == intentPeer && m.Account.classify(m.Subject) == classServerEvent {
+		m.intent = intentRemoteEvent
+	}
+}
+
+// IsRemoteEvent reports whether this server or one before it has called MarkRemoteEvent on m.
+func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
 
 // withholds reports whether m is kept from a link whatever its interest. Reply prefixes are
 // announced to every leafnode of the system account, so any of them can subscribe to a server's.

@@ -33,6 +33,9 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	if p.isSender(c, m) || len(m.Origin) > 0 && sub.imported == nil && sub.origin == string(m.Origin) {
 		return false
 	}
+	if sub.imported != nil && p.importsSystemAPI(sub, m) {
+		return false
+	}
 	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.returnsToHub(sub, m) {
 		return false
 	}

@@ -242,7 +242,8 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkCon
 	}
 	allow, none := subscribeRules(rules)
 	sending := access.Rules{PublishAllow: allow, PublishDeny: slices.Concat(said.DenyPub, both, outgoing, none)}
-	rules.PublishDeny = slices.Concat(rules.PublishDeny, both)
+	denied := rules.PublishDeny
+	rules.PublishDeny = slices.Concat(denied, both)
 	rules.SubscribeDeny = slices.Concat(rules.SubscribeDeny, both, said.DenyPub)
 	if c.Spoke() {
 		rules = reverseRules(rules)
@@ -252,7 +253,10 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, said *protocol.LinkCon
 		return protocol.ErrBadArguments
 	}
 	c.conn.SetSendPermissions(to)
-	return c.setPermissions(rules)
+	if err := c.setPermissions(rules); err != nil {
+		return err
+	}
+	return c.setAPIRules(denied, said.JetStream || said.Domain != "")
 }
 
 // setPermissions applies rules to the other server. A hub may send whatever this server may

@@ -44,6 +44,10 @@ type Conn struct {
 	hello      *protocol.LinkConnect
 	retryAfter time.Duration // before the hub is dialed again
 	requesters requesters
+	// mappedPermissions holds the configured denials, without those that follow from the domains. API
+	// requests of the system account must pass them after mappings too.
+	mappedPermissions *access.Permissions
+	peerExtends       bool // the other server has JetStream, a domain, or interest in the API
 
 	// permissions is what the other server may do here and which interest it gets; receivePermissions
 	// are the rules for the messages that it sends. Read anywhere.

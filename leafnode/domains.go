@@ -28,10 +28,6 @@ func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (b
 	own, system := c.manager.deps.Info(), c.manager.deps.System()
 	differ := own.Domain != domain || !own.JetStream && own.Domain == "" || system == nil
 	c.extendsDomain = acc == system && !differ && !separate
-	if c.extendsDomain && c.remote != nil {
-		// This server chose the other. In a cluster, a response may take another link than its request.
-		c.conn.SetRelaysAPI()
-	}
 	if to, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok && to == "" {
 		return nil, nil
 	}
@@ -52,15 +48,4 @@ func (c *Conn) domainDenials(acc *core.Account, domain string, separate bool) (b
 		}
 	}
 	return streamSubjects, sending
-}
-
-// admitAPIRequest decides on which account's behalf a JetStream API request in the system account is made. A
-// leafnode names its domain itself, so it gets other accounts' responses only once its permissions have let it
-// send such a request. [P-32]
-func (c *Conn) admitAPIRequest(m *core.Msg) {
-	if c.extendsDomain {
-		c.conn.SetRelaysAPI()
-	} else {
-		c.requesters.correctAccount(m)
-	}
 }

@@ -121,7 +121,8 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 		r.PublishAllow, r.PublishDeny = info.Export.Allow, info.Export.Deny
 	}
 	both, outgoing := c.domainDenials(c.account, info.Domain, c.meetsOtherMetaGroup(info))
-	r.SubscribeDeny = slices.Concat(r.SubscribeDeny, c.remote.DenyImports, both)
+	denied := slices.Concat(r.SubscribeDeny, c.remote.DenyImports)
+	r.SubscribeDeny = slices.Concat(denied, both)
 	r.PublishDeny = slices.Concat(r.PublishDeny, c.remote.DenyExports, both, outgoing)
 	sending, err := access.NewPermissions(r)
 	if err != nil {
@@ -132,6 +133,9 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 		r = reverseRules(r)
 	}
 	if err := c.setPermissions(r); err != nil {
+		return err
+	}
+	if err := c.setAPIRules(plain(denied), info.JetStream || info.Domain != ""); err != nil {
 		return err
 	}
 	c.conn.SetSendPermissions(sending)

@@ -213,6 +213,7 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 	if c.Spoke() && !isServerSubject(subj) && !subject.HasWildcard(subj) && !c.permissions.Load().MayPublish(p.Subject) {
 		return nil // it would not be sent
 	}
+	c.noteAPIInterest(p.Subject)
 	if l := c.account.Limits().Subscriptions; l >= 0 && c.conn.SubscriptionCount() >= l {
 		c.conn.ReplyErr(protocol.ErrMaxSubscriptions)
 		return nil

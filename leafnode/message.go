@@ -17,8 +17,6 @@ var (
 	ackPrefix     = []byte(protocol.AckPrefix)
 )
 
-var apiPrefix = []byte(protocol.StreamPrefix + "API.")
-
 // handleMessage handles a message from the other server.
 func (c *Conn) handleMessage(p *protocol.Parser) error {
 	if !c.registered {
@@ -42,12 +40,13 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		c.requesters.correctAccount(m)
 	}
 	if c.mayReceive(m.Subject) || c.conn.MayAnswer(m.Subject) {
+		sent := m.Subject
 		why, lost := c.applyMappings(m)
+		if system && !lost && !c.admitSystem(m, sent) {
+			why, lost = drops.PublishDenied, true // the link stays: the other server does not know the mappings
+		}
 		if lost {
 			c.conn.Publisher().Drop(m, why, nil)
-		}
-		if system && bytes.HasPrefix(m.Subject, apiPrefix) {
-			c.admitAPIRequest(m)
 		}
 		return !lost, nil
 	}
@@ -63,9 +62,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 // mayReceive reports whether the other server may send a subject, apart from replies to requests
 // that it was sent. The rules apply to the subject without a gateway's reply prefix.
 func (c *Conn) mayReceive(subj []byte) bool {
-	if core.IsGatewayReply(subj) {
-		_, _, subj = core.SplitGatewayReply(subj)
-	}
+	subj = core.FinalSubject(subj)
 	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, servicePrefix) || bytes.HasPrefix(subj, ackPrefix)
 }
 

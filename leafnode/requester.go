@@ -22,22 +22,25 @@ func (r *requesters) correctAccount(m *core.Msg) {
 	}
 	claimed := protocol.HeaderValue(m.Header(), protocol.RequestInfoHeader)
 	if r.corrected == "" || string(claimed) != string(r.claimed) {
-		r.claimed, r.corrected = append(r.claimed[:0], claimed...), withAccount(claimed, m.Account.Name())
+		r.claimed, r.corrected = append(r.claimed[:0], claimed...), withAccount(claimed, m.Account)
 	}
 	m.SetRequestInfo(r.corrected)
 }
 
 // withAccount returns a value of the header with another account. A value that cannot
 // be read is dropped.
-func withAccount(claimed []byte, account string) string {
+func withAccount(claimed []byte, acc *core.Account) string {
 	var info protocol.RequestInfo
 	if json.Unmarshal(claimed, &info) != nil {
 		info = protocol.RequestInfo{}
 	}
-	info.Account = account
+	info.Account = acc.Name()
+	if acc.IsSystem() { // where the API acts on the account of the last import, if one is named
+		info.Service = ""
+	}
 	text, err := json.Marshal(&info)
 	if err != nil { // a time that has no JSON form
-		return withAccount(nil, account)
+		return withAccount(nil, acc)
 	}
 	return string(text)
 }

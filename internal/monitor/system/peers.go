@@ -63,23 +63,39 @@ func (p *peers) list() (list []Peer) {
 // Peers returns the other servers of the system.
 func (s *System) Peers() []Peer { return s.peers.list() }
 
-func (p *peers) remove(id string) {
+// remove removes a server and returns it. last is false if the server is unknown, or if another
+// has its name, as after a restart.
+func (p *peers) remove(id string) (x Peer, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	x, last = p.seen[id]
 	delete(p.seen, id)
+	for _, other := range p.seen {
+		last = last && (other.Name != x.Name || other.Domain != x.Domain)
+	}
+	return x, last
 }
 
-// removeSilent removes the servers that have been silent for too long, and returns them.
-func (p *peers) removeSilent() (gone []string) {
+// silent returns the servers that have been silent for too long.
+func (p *peers) silent() (ids []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, x := range p.seen {
 		if time.Since(x.seen) > peerTimeout {
-			delete(p.seen, id)
-			gone = append(gone, id)
+			ids = append(ids, id)
 		}
 	}
-	return gone
+	return ids
+}
+
+// forgetServers removes servers that are gone, with their claims and connection counts.
+func (s *System) forgetServers(ids []string) {
+	for _, id := range ids {
+		if x, last := s.peers.remove(id); last {
+			s.server.ServerSeen(x.Name, x.Domain, nil)
+		}
+	}
+	s.forgetConns(ids)
 }
 
 // count returns how many there are.
@@ -102,12 +118,11 @@ func (s *System) WatchServers() error {
 				return true
 			}
 			if suffix == shutdownSuffix {
-				s.peers.remove(id)
-				s.forgetConns([]string{id})
+				s.jobs.Push(func(*core.Publisher) { s.forgetServers([]string{id}) }) // after its last statistics
 				return true
 			}
-			body := string(m.Payload())
-			s.jobs.Push(func(p *core.Publisher) { s.handleServerStatsz(p, id, body) })
+			body, remote := string(m.Payload()), m.IsRemoteEvent()
+			s.jobs.Push(func(p *core.Publisher) { s.handleServerStatsz(p, id, body, remote) })
 			return true
 		})
 		if err != nil {
@@ -129,8 +144,9 @@ func (s *System) WatchServers() error {
 const StreamFlags = 3
 
 // handleServerStatsz handles the statistics of another server. If it is new, this server publishes
-// its own statistics and connections at once. [M-9]
-func (s *System) handleServerStatsz(p *core.Publisher, id, body string) {
+// its own statistics and connections at once. remote is set if that server cannot get this one's API
+// requests: its streams are then no concern of this server. [M-9]
+func (s *System) handleServerStatsz(p *core.Publisher, id, body string, remote bool) {
 	var m struct {
 		Server struct {
 			Name      string `json:"name"`
@@ -148,7 +164,10 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string) {
 		s.broker.Log().Debugf("Statistics of server %s: %v", id, err)
 		return
 	}
-	foreign := m.Claim == nil && m.Server.JetStream && m.Server.Flags != StreamFlags
+	if remote {
+		m.Claim = nil
+	}
+	foreign := !remote && m.Claim == nil && m.Server.JetStream && m.Server.Flags != StreamFlags
 	if foreign { // a nats-server does not stand by for midge
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}

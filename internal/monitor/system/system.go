@@ -22,7 +22,8 @@ type Server interface {
 	SendLameDuck(id uint64) bool
 	// Claim returns the server's claim to serve streams, nil if it serves none.
 	Claim() *api.Claim
-	// ServerSeen is called with the claim of another server, nil if that serves no streams.
+	// ServerSeen is called with the claim of another server, nil if that serves no streams, is gone,
+	// or cannot get this server's API requests.
 	ServerSeen(name, domain string, c *api.Claim)
 }
 
@@ -120,7 +121,7 @@ func (s *System) loop() {
 		case <-conns.C:
 			s.publishConns()
 		case <-statsz.C:
-			s.forgetConns(s.peers.removeSilent())
+			s.forgetServers(s.peers.silent())
 			s.sendStatsz(p)
 			wait = min(2*wait, statszInterval)
 			statsz.Reset(wait)
