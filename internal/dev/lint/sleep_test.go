@@ -66,6 +66,9 @@ func realSleeps(all []source) (problems []string) {
 		}
 	}
 	for _, decls := range dirs {
+		if !slices.ContainsFunc(decls, func(d *declaration) bool { return len(d.sleeps) > 0 }) {
+			continue
+		}
 		for _, d := range decls {
 			if !strings.HasPrefix(d.name, "Test") && !strings.HasPrefix(d.name, "Fuzz") {
 				continue
