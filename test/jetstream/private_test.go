@@ -224,7 +224,8 @@ func TestSystemLeafnodeOfAnotherDomain(t *testing.T) {
 		const header = "NATS/1.0\r\nNats-Request-Info: {\"acc\":\"A\"}\r\n\r\n"
 		w := harness.OpenLeaf(t, srv)
 		w.Send(t, fmt.Sprintf(`CONNECT {"user":"sys","pass":"sys","headers":true,"name":%q,"domain":%[1]q}|LS+ _R_.%[1]s.>|`, domain))
-		w.Send(t, fmt.Sprintf("HMSG $JS.hub.API.STREAM.INFO.PAY _R_.%s.1 %d %[2]d|%s|", domain, len(header), header))
+		api := map[string]string{"edge": "$JS.hub.API", "hub": "$JS.API"}[domain] // as each server sends it
+		w.Send(t, fmt.Sprintf("HMSG %s.STREAM.INFO.PAY _R_.%s.1 %d %[3]d|%s|", api, domain, len(header), header))
 		for line := ""; !strings.HasPrefix(line, "LMSG _R_."); {
 			var open bool
 			if line, open = w.Line(t); !open {
