@@ -29,6 +29,7 @@ type account struct {
 
 	findDir sync.Once // finds dir
 	dir     string    // of its file streams; read it through directory
+	stopped sync.Once // runs stopStreams
 
 	used                rpc.Meter
 	unreplicated        rpc.Meter // bytes that the other replicas of running restores will take
@@ -153,8 +154,11 @@ func (acc *account) reservedHere(s api.Storage) int64 {
 	return n
 }
 
-// stop stops the account's streams and closes their stores.
-func (acc *account) stop() {
+// stop stops the account's streams and closes their stores. Engine.Stop and Engine.Disable may both call it;
+// each call returns when that is done.
+func (acc *account) stop() { acc.stopped.Do(acc.stopStreams) }
+
+func (acc *account) stopStreams() {
 	close(acc.quit)
 	acc.restores.Wait()
 	acc.change.Lock()
