@@ -201,6 +201,8 @@ func (r *request) consumerBy(run func(*stream.Stream, func()) error, fn func(s *
 	switch {
 	case errors.Is(failed, stream.ErrStreamGone):
 		return api.ErrStreamNotFound
+	case errors.Is(failed, stream.ErrNotLeader):
+		return api.ErrClusterNotAvail
 	case failed != nil:
 		return api.ErrInsufficientResources
 	}
@@ -253,7 +255,7 @@ func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
 		i.Config = c.Config()
 		resp.Consumers = append(resp.Consumers, i)
 	})
-	if err == api.ErrStreamNotFound && r.engine.clustered() {
+	if err == api.ErrStreamNotFound && r.engine.clustered() && !r.wasInterrupted() {
 		resp.Limit, err = api.ListPage, nil
 	}
 	return err

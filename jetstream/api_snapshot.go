@@ -26,7 +26,10 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	sn := &snapshot{engine: r.engine, stream: s, sender: backup.NewSender(s.Name, &q, s.Quit()), verify: q.CheckMsgs, start: time.Now().UTC(), client: r.info}
+	sn := &snapshot{
+		engine: r.engine, account: r.account, stream: s, sender: backup.NewSender(s.Name, &q, s.Quit()),
+		verify: q.CheckMsgs, start: time.Now().UTC(), client: r.info,
+	}
 	failed := s.Call(func() {
 		shown := s.ShownState(nil, nil)
 		sn.contents = backup.Contents{Shown: &shown, State: s.Messages.State(), Messages: s.Messages}
@@ -57,6 +60,7 @@ func archiveConsumer(c *consumer.Consumer) backup.Consumer {
 // snapshot is a stream's archive that is being sent to a client.
 type snapshot struct {
 	engine   *Engine
+	account  *account
 	stream   *stream.Stream
 	contents backup.Contents
 	sender   *backup.Sender
@@ -82,7 +86,7 @@ func (sn *snapshot) run() {
 	err := sn.sender.Send(p, ca, func() (err error) {
 		failed := p.Guard("a snapshot of", s.Name, func() { err = sn.write() })
 		return cmp.Or(failed, err)
-	})
+	}, func() bool { return sn.account.continuesAfterClose(s) })
 	sn.engine.advise(p, ca, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {
 		e := &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
 		if err != nil {

@@ -48,7 +48,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if made {
+	if r.target = s; made {
 		defer r.adviseStream(q.Name, "CREATED", "create") // last, since the stream itself may store the advisory
 	}
 	// Wait without holding change: the other servers need their own lock to create a replica, and may be
@@ -284,6 +284,7 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
+	r.target = nil // with change held, only retryOnDisk closes it
 	if err := acc.retryOnDisk(&s, func() *api.Error { return acc.changeStream(s, &q.StreamConfig) }); err != nil {
 		return err
 	}

@@ -35,8 +35,9 @@ type request struct {
 	held       bool            // it has already waited for a leader
 	forwarding                 // set if another server forwarded it
 
-	responseHeader []byte        // header of a successful response; may be nil
-	written        core.Position // of the stream that the request has changed, zero for none
+	responseHeader []byte         // header of a successful response; may be nil
+	written        core.Position  // of the stream that the request has changed, zero for none
+	target         *stream.Stream // the stream that the handler has looked up, nil for none
 }
 
 // response is the response to a request. All responses share the fields of api.Response.
@@ -223,6 +224,9 @@ func (r *request) serve() {
 	if err == nil {
 		err = c.run(r, resp)
 	}
+	if err != nil && r.wasInterrupted() {
+		err = api.ErrClusterNotAvail
+	}
 	if !r.responded {
 		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && api.ChangesSubjects(c.typ) {
 			await(r.account.core) // or a client that uses the subjects next may get "no responders"
@@ -337,6 +341,7 @@ func (r *request) count(err *api.Error) {
 func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 	name := r.tokens[i]
 	if s := r.account.stream(name); s != nil {
+		r.target = s
 		return s, nil
 	}
 	if why := r.account.offlineReason(name); why != "" {
@@ -346,6 +351,19 @@ func (r *request) stream(i int) (*stream.Stream, *api.Error) {
 		return nil, api.ErrClusterNotAvail
 	}
 	return nil, api.ErrStreamNotFound
+}
+
+// wasInterrupted reports whether the stream was closed under the handler and still exists. The handler's error,
+// such as "stream not found", is then not about the request, which can be repeated.
+func (r *request) wasInterrupted() bool {
+	return r.target != nil && r.account.continuesAfterClose(r.target)
+}
+
+// continuesAfterClose reports whether a stream has been closed here and is still assigned: it has moved, its group
+// is being bootstrapped or dissolved, or this server is stopping.
+func (acc *account) continuesAfterClose(s *stream.Stream) bool {
+	a := acc.assignment(s.Name)
+	return s.IsStopped() && a.IsLive() && a.ID == identity(s)
 }
 
 // accountInfo handles $JS.API.INFO. [J-59]

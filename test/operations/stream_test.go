@@ -284,7 +284,9 @@ func (b *backup) take(a attempt, stream string) error {
 			return err
 		}
 		if len(m.Data) == 0 {
-			if status := m.Header.Get("Status"); status != "" && status != "204" {
+			if status := m.Header.Get("Status"); status == "409" && m.Header.Get("Description") == "Leadership Change" {
+				return jetstream.ErrConsumerLeadershipChanged
+			} else if status != "" && status != "204" {
 				return fmt.Errorf("the backup ends with %s %s", status, m.Header.Get("Description"))
 			}
 			return nil

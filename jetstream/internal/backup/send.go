@@ -24,9 +24,10 @@ const (
 )
 
 var (
-	errNoInterest = errors.New("408 No Interest")
-	errNoFlow     = errors.New("408 No Flow Response")
-	errStreamGone = errors.New("stream is gone")
+	errNoInterest  = errors.New("408 No Interest")
+	errNoFlow      = errors.New("408 No Flow Response")
+	errInterrupted = errors.New("409 Leadership Change")
+	errStreamGone  = errors.New("stream is gone")
 )
 
 // Sender sends an archive to a client: it is the writer that Write writes to.
@@ -65,8 +66,9 @@ func clamp(v, def, low, high int) int {
 }
 
 // Send waits for the client to subscribe, calls write to write the archive to the sender, and sends the final
-// message with the status.
-func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error) error {
+// message with the status. After a failure, interrupted reports whether the stream was closed here and still
+// exists, so that the client can ask again.
+func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error, interrupted func() bool) error {
 	sn.publisher, sn.account = p, acc
 	sub, err := acc.Handle("$JS.SNAPSHOT.ACK."+sn.stream+"."+sn.id+".*.*", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 		select {
@@ -82,6 +84,9 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error)
 	if err == nil {
 		err = write()
 	}
+	if err != nil && interrupted() {
+		err = errInterrupted
+	}
 	if err == nil && len(sn.buf) > 0 {
 		p.PublishAs(acc, sn.to, nil, nil, nil, sn.buf)
 	}
@@ -92,7 +97,7 @@ func (sn *Sender) Send(p *core.Publisher, acc *core.Account, write func() error)
 // status returns the header block of the final message.
 func (sn *Sender) status(err error) []byte {
 	switch {
-	case errors.Is(err, errNoInterest) || errors.Is(err, errNoFlow):
+	case errors.Is(err, errNoInterest) || errors.Is(err, errNoFlow) || errors.Is(err, errInterrupted):
 		return fmt.Appendf(nil, "NATS/1.0 %v\r\n\r\n", err)
 	case err != nil:
 		return fmt.Appendf(nil, "NATS/1.0 500 %v\r\n\r\n", err)

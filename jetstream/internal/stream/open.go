@@ -174,3 +174,9 @@ func (s *Stream) Stop() {
 	close(s.quit)
 	<-s.done
 }
+
+// IsStopped reports whether the stream has been stopped or has halted. Calls then fail with ErrStreamGone.
+func (s *Stream) IsStopped() bool {
+	_, open := s.inbox.backlog()
+	return !open
+}
