@@ -49,6 +49,9 @@ func (node *Node) noteCommitted(k meta.Key, st *meta.Record) {
 	maps.Copy(next, node.memberships)
 	next[st.Membership.Server] = *st.Membership
 	node.memberships, node.stale = next, true
+	if m := st.Membership; !m.Removed { // a removal may be recorded under a name that no server has
+		node.driver.host.NoteName(m.Disk, next.CurrentName(m.Server))
+	}
 }
 
 // Remove records that a server is removed. This server must lead the meta group. The server loses its

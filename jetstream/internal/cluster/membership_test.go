@@ -179,6 +179,33 @@ func TestRemovalSticksThroughRenames(t *testing.T) {
 	})
 }
 
+// A renamed server is lost, and the others restart, so none of them has heard its disk under the new name. It
+// is still replaced or removed under that name. [JC-37]
+func TestRenamedServerIsLost(t *testing.T) {
+	for _, then := range []string{"replaced", "removed"} {
+		t.Run(then, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n, _ := startCluster(t, 3, "N1", "N2", "N3")
+				n.stop("N3")
+				n.rename("N3", "X")
+				n.start("X")
+				n.expectMembers("N1", "N2", "X")
+				n.stopAll()
+				delete(n.disks, "X")
+				n.start("N1", "N2")
+				leader := n.expectMembers("N1", "N2", "X")
+				if then == "replaced" {
+					n.start("X")
+					n.expectMembers("N1", "N2", "X")
+				} else {
+					n.check(n.nodes[leader].Remove("X"))
+					n.expectMembers("N1", "N2")
+				}
+			})
+		})
+	}
+}
+
 // rename moves the disk of a stopped server to another name.
 func (n *network) rename(from, to string) {
 	n.disks[to], n.logs[to] = n.disks[from], n.logs[from]

@@ -59,6 +59,9 @@ type Host struct {
 	placeIsStale bool // groups have written something that self.place does not cover yet
 	lostPower    bool // the power has failed since this server confirmed unsynced entries
 
+	names        map[uint64]string // of servers, by disk; see NoteName
+	namesChanged bool              // names has changes that the groups do not have yet
+
 	groups  []*Group // by name
 	awake   []*Group // those that are not quiesced
 	dirty   []*Group // those with something to do
@@ -98,7 +101,7 @@ func (b *Batch) WaitsForDisk() bool { return b.journal.WaitsForDisk() }
 // Open opens the groups' host on a journal, and writes a record that distinguishes this run of the
 // server from others. The groups in the journal are opened by Restart.
 func Open(opt Options) (*Host, error) {
-	h := &Host{opt: opt, staged: &Batch{}, requests: random() >> 32}
+	h := &Host{opt: opt, staged: &Batch{}, names: make(map[uint64]string), requests: random() >> 32}
 	if err := h.startRun(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}
@@ -219,6 +222,9 @@ func (h *Host) Tick() {
 		return
 	}
 	h.ticks++
+	if h.namesChanged {
+		h.renameMembers()
+	}
 	if h.ticks%heardTicks == 0 {
 		h.writeHeard()
 		h.opt.Journal.Sync()

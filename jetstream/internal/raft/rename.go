@@ -1,14 +1,23 @@
 package raft
 
 // A member is identified by its disk, which holds its log and its vote; the marks of peer.go ensure that only
-// one run of it is accepted at a time. The server's name is only its address. So a server thquiescedarts under
-// another name stays the same member, and each host corrects the name on its own, without an entry.
+// one run of it is accepted at a time. The server's name is only its address. So a server that restarts
+// under another name stays the same member, and each host corrects the name on its own, without an entry.
 
 // DiskOf returns the identity of the disk that a server has now, and whether it can be reached.
 func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(server) }
 
 // AddPeer starts exchanging heartbeats with another server, which may be a member under a former name.
 func (h *Host) AddPeer(server string) { h.peer(server) }
+
+// NoteName records the name that a disk had last. The logs keep the name under which a member was added, so a
+// host that has restarted cannot otherwise know the name of a renamed member that is offline or lost. The groups
+// use it from the next tick on, unless the disk is heard under another name.
+func (h *Host) NoteName(disk uint64, server string) {
+	if h.names[disk] != server {
+		h.names[disk], h.namesChanged = server, true
+	}
+}
 
 // noteRename is called when a peer is first heard with its disk, which may have had another name.
 func (h *Host) noteRename(p *peer) {
@@ -17,6 +26,13 @@ func (h *Host) noteRename(p *peer) {
 			former.disk, former.gone = 0, true
 		}
 	}
+	h.names[p.disk] = p.name
+	h.renameMembers()
+}
+
+// renameMembers updates the names of the members of all groups.
+func (h *Host) renameMembers() {
+	h.namesChanged = false
 	for _, g := range h.groups {
 		if h.updateNames(&g.members) {
 			g.wake()
@@ -24,7 +40,7 @@ func (h *Host) noteRename(p *peer) {
 	}
 }
 
-// updateNames gives members the names that their disks were last heard under, and reports whether any
+// updateNames gives members the names that their disks had last, and reports whether any
 // has changed.
 func (h *Host) updateNames(m *members) (changed bool) {
 	for i := range m.list {
@@ -36,7 +52,7 @@ func (h *Host) updateNames(m *members) (changed bool) {
 	return changed
 }
 
-// serverOf returns the server that has a disk, "" if none was heard with it.
+// serverOf returns the server that has a disk or had it last, "" if none is known.
 func (h *Host) serverOf(disk uint64) string {
 	if disk == h.self.disk {
 		return h.opt.Server
@@ -46,5 +62,5 @@ func (h *Host) serverOf(disk uint64) string {
 			return p.name
 		}
 	}
-	return ""
+	return h.names[disk]
 }
