@@ -99,7 +99,7 @@ func (e *Engine) startCluster() error {
 		Unsynced:  !e.opts.SyncAlways,
 		Send:      ce.rpc.SendGroups,
 		Broadcast: func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
-		Join:      ce.joinGroup,
+		Join:      ce.replicas.Join,
 		LeftMeta:  func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, SetBack: e.opts.Restart,
 		BecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
 		Committed: func(k meta.Key, rec *meta.Record) {

@@ -29,18 +29,6 @@ func (acc *account) replica(s *stream.Stream) *replica.Replica {
 	return nil
 }
 
-// joinGroup returns the replica for a group that has added this server, or nil if there is none yet.
-func (ce *clusterEngine) joinGroup(group string) raft.StateMachine {
-	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
-	// heartbeat would make the whole journal look rolled back.
-	rep := ce.replicas.OfGroup(group)
-	if rep == nil || rep.HasLeft() {
-		return nil // a nil interface, not a nil *Replica
-	}
-	ce.node.Enqueue(rep.FindGroup)
-	return rep
-}
-
 // addReplicas assigns a new, open stream and bootstraps its group, which the given servers then join. The
 // stream serves once one of the other servers has its replica.
 func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {

@@ -64,6 +64,19 @@ func (r *Registry) OfGroup(group string) *Replica {
 	return r.byGroup[group]
 }
 
+// Join returns the replica for a group that has added this server, nil if there is none. It must be called on
+// the groups' goroutine.
+func (r *Registry) Join(group string) raft.StateMachine {
+	// A replica that has just left would come back under its old ID with an empty log, and the leader's next
+	// heartbeat would make the whole journal look rolled back.
+	rep := r.OfGroup(group)
+	if rep == nil || rep.left {
+		return nil // a nil interface, not a nil *Replica
+	}
+	rep.opt.Groups.Enqueue(rep.findGroup)
+	return rep
+}
+
 // All returns all replicas, in no order.
 func (r *Registry) All() []*Replica {
 	r.mu.Lock()

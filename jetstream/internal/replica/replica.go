@@ -183,8 +183,8 @@ func (rep *Replica) runOnGroups(f func() error) error {
 	return cmp.Or(ended, err)
 }
 
-// FindGroup looks up the replica's group, which has just added it. It must be called on the groups' goroutine.
-func (rep *Replica) FindGroup() {
+// findGroup looks up the replica's group, which has just added it. It must be called on the groups' goroutine.
+func (rep *Replica) findGroup() {
 	if rep.group == nil {
 		rep.group = rep.opt.Groups.Host().Group(rep.opt.Group)
 		rep.ended.Store(rep.ended.Load() && rep.group == nil) // it may have been removed before
@@ -286,9 +286,6 @@ func (rep *Replica) Leave(forget bool) error {
 		return nil
 	})
 }
-
-// HasLeft reports whether Leave has run. It must be called on the groups' goroutine.
-func (rep *Replica) HasLeft() bool { return rep.left }
 
 // NumFollowerConsumers returns how many consumers the replica has while another server leads, 0 for a nil Replica.
 func (rep *Replica) NumFollowerConsumers() int { return len(rep.FollowerConsumers()) }

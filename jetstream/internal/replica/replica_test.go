@@ -20,7 +20,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -146,10 +145,7 @@ func (x *trio) start(i int) {
 				}
 			}
 		},
-		Join: func(string) raft.StateMachine {
-			x.node(i).Enqueue(x.replicas[i].FindGroup)
-			return x.replicas[i]
-		},
+		Join: x.registries[i].Join, SetBack: func() { x.t.Errorf("N%d takes its journal for an old copy", i) },
 	})
 	if err != nil {
 		x.t.Fatal(err)
