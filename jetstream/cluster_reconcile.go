@@ -118,7 +118,8 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 	}
 	switch {
 	case errors.Is(why, errTaken):
-		have.Cause = reconcile.NameTaken
+		stored, _ := layout.ReadStored(p.engine.opts.FS, path.Join(acc.directory(), k.Stream), p.name)
+		have.Cause, have.OfflineID = reconcile.NameTaken, stored.ID
 	case errors.Is(why, errNotAssigned):
 		have.Cause = reconcile.Unassigned
 	}

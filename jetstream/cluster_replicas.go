@@ -272,6 +272,8 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		return errNotClustered
 	case a == nil || a.YieldsTo(s.Created):
 		return errNotAssigned
+	case a.ID == identity(s) && a.IsLive() && !a.IsReplicated() && acc.engine.cluster.Load().node.HadName(a.Members[0]):
+		return errTaken // its group was being dissolved; it is recovered once it is assigned to the new name
 	case a.Deletes(identity(s)) || a.ID == identity(s) && a.Drops(s.Group, acc.engine.opts.ServerName): // meanwhile
 		acc.engine.forgetGroup(s.Group)
 		return acc.discardStream(s)

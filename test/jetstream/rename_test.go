@@ -1,6 +1,7 @@
 package jetstream_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -83,6 +86,45 @@ func TestServersSwapNames(t *testing.T) {
 	for _, name := range on {
 		s.awaitFilled(s.clients[2], name)
 	}
+}
+
+// A server stops after a change between one replica and several is assigned, before the stream's directory says
+// so, and returns under another name. It finishes the change with the data that it has. [JC-37]
+func TestRenameWhileScaling(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	config := jetstream.StreamConfig{Name: "S", Subjects: []string{"S"}}
+	at := s.fill(s.clients[0], "S", 1)
+	interrupt := func(group, name string) {
+		s.stop(at)
+		check(t, layout.WriteStream(vfs.OS{}, s.streamDir(at, "S"), s.metaOf(at, "S").StreamMeta, group))
+		s.startAs(at, name)
+		s.awaitFilled(s.clients[at], "S")
+		s.awaitHealth(at, "", http.StatusOK, "ok")
+	}
+	s.scale(config, 2)
+	interrupt("", "N9")
+
+	s.await("the renamed server leads", func() error {
+		_, err := s.conns[at].Request("$JS.API.STREAM.LEADER.STEPDOWN.S", []byte(`{"placement":{"preferred":"N9"}}`), timeout)
+		if err != nil {
+			return err
+		}
+		info, err := s.describe(s.clients[at], "S")
+		if err == nil && info.Cluster.Leader != "N9" {
+			err = fmt.Errorf("%q leads", info.Cluster.Leader)
+		}
+		return err
+	})
+	group := s.metaOf(at, "S").Group
+	s.scale(config, 1)
+	s.await("the group is dissolved", func() error {
+		if s.metaOf(at, "S").Group != "" {
+			return errors.New("the directory names it")
+		}
+		return nil
+	})
+	interrupt(group, "N8")
 }
 
 // A removed server stays out under a new name, and serves the stream that only it has. [JC-37]

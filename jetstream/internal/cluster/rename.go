@@ -63,6 +63,15 @@ func (node *Node) checkOwnName(assigned bool) error {
 	return node.memberships.checkName(node.opt.Server, disk, assigned)
 }
 
+// HadName reports whether server is a former name of this server.
+func (node *Node) HadName(server string) (yes bool) {
+	_ = node.driver.call(func() { // fails only at a shutdown
+		disk, _ := node.driver.host.DiskOf(node.opt.Server)
+		yes = server != node.opt.Server && node.memberships[server].Disk == disk
+	})
+	return yes
+}
+
 // isAssigned reports whether a stream is assigned to a server.
 func (node *Node) isAssigned(server string) (yes bool) {
 	if node.meta != nil {

@@ -24,6 +24,8 @@ type Local struct {
 	// Offline is why a stream on disk is not open, and Cause classifies that.
 	Offline string
 	Cause   Cause
+	// OfflineID is the ID of that stream if Cause is NameTaken.
+	OfflineID string
 	// Superseded is set if a newer stream has the name or subjects of the one that is open or offline here.
 	Superseded bool
 	// Remains is set if quarantined or offline data is here that is known to be deleted.
@@ -136,6 +138,8 @@ func Next(want *meta.Assignment, have *Local) Step {
 	switch {
 	case have.Replica != nil:
 		return nextForReplica(want, have, assigned)
+	case have.OfflineID == want.ID && want.BootstrapServer == have.Server: // it was assigned to a former name
+		return Step{Recover, "it is offline: " + have.Offline}
 	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
 		return Step{} // a stream that is moving away still has to bootstrap its group
 	case !have.Account:

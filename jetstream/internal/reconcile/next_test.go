@@ -36,6 +36,7 @@ func TestNext(t *testing.T) {
 		nothing     = Local{Account: true}
 		open        = func(id string) Local { return Local{Account: true, ID: id} }
 		offline     = func(c Cause) Local { return Local{Account: true, Offline: "why", Cause: c} }
+		taken       = func(id string) Local { return Local{Account: true, Offline: "why", Cause: NameTaken, OfflineID: id} }
 		replica     = func(id string, r Replica) Local { return Local{Account: true, ID: id, Replica: &r} }
 	)
 	for _, c := range []struct {
@@ -74,6 +75,10 @@ func TestNext(t *testing.T) {
 		{"offline before the assignment came", r3, offline(Unassigned), Recover},
 		{"another stream's directory", r3, offline(NameTaken), Quarantine},
 		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), Recover},
+		{"grows, and assigned to a former name before", assign("G", 3, all, bootstraps), taken("id"), Recover},
+		{"moves away, and assigned to a former name before", assign("G", 1, other, bootstraps), taken("id"), Recover},
+		{"another stream's directory on the bootstrap server", assign("G", 3, all, bootstraps), taken("old"), Quarantine},
+		{"a former copy on another server", r3, taken("id"), Quarantine},
 		{"another stream's directory, assigned elsewhere", assign("G", 3, others), offline(NameTaken), Done},
 		{"a stale replica, assigned elsewhere", assign("", 1, other), offline(Unassigned), Recover},
 		{"a stale replica, deleted", deleted, offline(Unassigned), Recover},
