@@ -166,7 +166,7 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	}
 	err := rs.admit(new(*rs.config)) // the stream keeps its configuration as it is
 	if err == nil {
-		err = acc.assignNew(s, rs.config, rs.servers)
+		err = acc.assignNew(s, rs.config, rs.servers, nil)
 	}
 	if err != nil {
 		return errors.Join(err, rs.undo(s))

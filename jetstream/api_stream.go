@@ -44,7 +44,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if done, err := r.placeStream(&q.StreamConfig); done {
 		return err
 	}
-	s, made, err := acc.findOrAddStream(&q, r.Servers)
+	s, made, err := acc.findOrAddStream(&q, r.Servers, r.follows())
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 }
 
 // findOrAddStream returns the stream that a request describes, and whether it had to be created.
-func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string) (s *stream.Stream, made bool, err *api.Error) {
+func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, follows *string) (s *stream.Stream, made bool, err *api.Error) {
 	acc.change.Lock()
 	defer acc.change.Unlock()
 	if s = acc.stream(q.Name); s == nil {
@@ -91,7 +91,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string) (s *
 	}
 	q.Stamp()
 	if s == nil {
-		s, err = acc.addStream(&q.StreamConfig, servers)
+		s, err = acc.addStream(&q.StreamConfig, servers, follows)
 		return s, true, err
 	}
 	if !s.Config().Equal(&q.StreamConfig) {
@@ -214,8 +214,8 @@ func (acc *account) overlaps(c *api.StreamConfig) (yes bool) {
 }
 
 // addStream creates a stream on disk and then serves it. In a cluster, servers are the ones that get a
-// replica. [J-63]
-func (acc *account) addStream(c *api.StreamConfig, servers []string) (*stream.Stream, *api.Error) {
+// replica, and follows is meta.Record.Follows. [J-63]
+func (acc *account) addStream(c *api.StreamConfig, servers []string, follows *string) (*stream.Stream, *api.Error) {
 	if acc.overlaps(c) {
 		return nil, api.ErrStreamSubjectOverlap
 	}
@@ -231,9 +231,9 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string) (*stream.St
 		return nil, api.ErrStreamCreate.With(errors.Join(err, acc.discardStream(s)))
 	}
 	if c.Replicas > 1 {
-		return s, acc.addReplicas(s, c, servers)
+		return s, acc.addReplicas(s, c, servers, follows)
 	}
-	if err := acc.assignNew(s, c, nil); err != nil {
+	if err := acc.assignNew(s, c, nil, follows); err != nil {
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
 		}
@@ -250,11 +250,12 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string) (*stream.St
 
 // assignNew records a stream that is created or restored in the meta group, whose leader checks the account's
 // limits once more. If servers has more than one, the stream is then scaled up to them.
-func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
+func (acc *account) assignNew(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
 	if !acc.engine.clustered() {
 		return nil
 	}
 	here := &meta.Assignment{Record: &meta.Record{ID: identity(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
+	here.Follows = follows
 	from := &meta.Origin{Members: here.Members, Placement: c.Placement}
 	if len(servers) <= 1 {
 		servers, from = here.Members, nil

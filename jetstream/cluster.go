@@ -343,7 +343,7 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 func (acc *account) recreateInMemory(a *meta.Assignment) error {
 	err := acc.engine.cluster.Load().registrar.Unassign(acc.name, a.StreamConfig.Name, a.ID, "")
 	if err == nil && a.StreamConfig.Retention != api.InterestRetention {
-		_, err = acc.addStream(a.StreamConfig, nil)
+		_, err = acc.addStream(a.StreamConfig, nil, nil)
 	}
 	if err != nil {
 		return err

@@ -130,11 +130,12 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	if old := ce.assignments.Get(r.account.name, c.Name); old.IsDeleted() {
 		r.Replaces = old.ID
 	}
+	r.Vacant = a == nil
 	if r.Servers[0] == own {
 		r.account.awaitDeleted(c.Name, r.Replaces)
 		return false, nil
 	}
-	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces})
+	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Vacant: r.Vacant})
 }
 
 // awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none. A

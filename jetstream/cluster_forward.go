@@ -28,12 +28,23 @@ type forwarding struct {
 	Servers []string `json:"servers,omitempty"`
 	// Replaces is the ID of a deleted stream of the same name, which the receiver may still have.
 	Replaces string `json:"replaces,omitempty"`
+	// Vacant is set if no stream had the name when the new one was placed. Earlier versions send neither it nor
+	// Replaces.
+	Vacant bool `json:"vacant,omitempty"`
 	// About names the replicated stream whose leader must respond, "" if the subject names it.
 	About string `json:"about,omitempty"`
 	// Again is set if the leader may have received the request already.
 	Again bool `json:"again,omitempty"`
 	// HeldFor is the ID of the stream for whose leader the request has waited, "" if it has not.
 	HeldFor string `json:"held_for,omitempty"`
+}
+
+// follows returns the meta.Record.Follows of the stream that a request creates.
+func (f *forwarding) follows() *string {
+	if !f.Vacant {
+		return nil
+	}
+	return &f.Replaces
 }
 
 // forward forwards the request to another server.

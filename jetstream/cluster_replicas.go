@@ -31,12 +31,13 @@ func (acc *account) replica(s *stream.Stream) *replica.Replica {
 
 // addReplicas assigns a new, open stream and bootstraps its group, which the given servers then join. The
 // stream serves once one of the other servers has its replica.
-func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string) *api.Error {
+func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers []string, follows *string) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
 	entry := &meta.Record{ID: identity(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.FileStore().Identity()}
+	entry.Follows = follows
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil { // it would be served after a restart
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)

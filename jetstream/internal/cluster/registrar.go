@@ -82,8 +82,17 @@ func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConf
 	}
 	entry.Config = text
 	q := &assignRequest{account, c.Name, *entry, offered}
-	return r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(q) })
+	refused := r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(q) })
+	if refused != nil && refused.ErrCode == errOvertaken.ErrCode {
+		return api.ErrClusterNotAvail // a client that still waits may try again
+	}
+	return refused
 }
+
+// errOvertaken refuses a create that was placed before the last deletion of its name. It may have waited in a
+// frozen server while a repetition created the stream, and must not bring that back. Unlike ErrClusterNotAvail
+// it is not retried.
+var errOvertaken = api.ErrStreamCreate.With(errors.New("the stream was created and deleted meanwhile"))
 
 // Unassign marks a stream as deleted in the meta group, and returns when this server has applied that too.
 // reply is the reply subject of the API request that deletes it, "" for none.
@@ -136,6 +145,10 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	}
 	r.changes.Lock()
 	defer r.changes.Unlock()
+	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.Follows != nil && *q.Entry.Follows != old.ID {
+		return errOvertaken
+	}
+	q.Entry.Follows = nil
 	if q.Offered && q.Entry.Migrated == nil {
 		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
 			return r.assignFound(q, older)

@@ -59,6 +59,9 @@ type Record struct {
 	Dissolved []string `json:"dissolved,omitempty"`
 	// Membership is set if this is the record of a server rather than a stream.
 	Membership *Membership `json:"membership,omitempty"`
+	// Follows is set in the proposed record of a stream that is created, and is not stored. It is the ID of the
+	// name's tombstone when the stream was placed, "" if there was none.
+	Follows *string `json:"follows,omitempty"`
 }
 
 // Origin is the placement of a stream before a move.
