@@ -56,18 +56,26 @@ func (r *request) claim() (bool, *api.Error) {
 // maxHeldRequests bounds the requests that wait for a leader.
 const maxHeldRequests = 1000
 
-// holdRequest holds a request until the meta group or the stream has a leader again, and reports whether it
-// did. The wait and the number of held requests are bounded. Nothing is held once there has been no leader for
-// an election timeout.
-func (ce *clusterEngine) holdRequest(r *request, since time.Time, find func() (server string, known bool)) bool {
-	if r.held || time.Since(since) > cluster.ElectionTimeout || ce.heldRequests.Load() >= maxHeldRequests {
+// electionWait returns how long a request waits for a leader that has been missing since a time: not at all
+// once an election should have ended.
+func electionWait(since time.Time) time.Duration {
+	if time.Since(since) > cluster.ElectionTimeout {
+		return 0
+	}
+	return cluster.ElectionTimeout
+}
+
+// holdRequest holds a request until find knows a server for it, for wait at most, and reports whether it did.
+// The number of held requests is bounded.
+func (ce *clusterEngine) holdRequest(r *request, wait time.Duration, find func() (server string, known bool)) bool {
+	if r.held || wait == 0 || ce.heldRequests.Load() >= maxHeldRequests {
 		return false
 	}
 	ce.heldRequests.Add(1)
 	r.held = true
 	ce.engine.workers.Go("jetstream held request", func() {
 		defer ce.heldRequests.Add(-1)
-		deadline := time.Now().Add(cluster.ElectionTimeout)
+		deadline := time.Now().Add(wait)
 		leader, known := find()
 		for ; !known && time.Now().Before(deadline); leader, known = find() {
 			if <-time.After(10 * time.Millisecond); !ce.engine.isStarted() {

@@ -17,6 +17,10 @@ import (
 //	an unreplicated stream    its server; while that is offline, the meta leader
 //	anything else             the meta leader; without one, the server that the client is connected to
 
+// standInDelay is the least time that a server waits before it responds in place of a stream's leader or only
+// server. It may just be cut off from that server, whose response must reach the client first. [JC-21]
+const standInDelay = 500 * time.Millisecond
+
 // requestView is what a server knows when it decides whether to respond to a request.
 type requestView struct {
 	server   string // the name of this server
@@ -51,6 +55,7 @@ const (
 	actionRespond                              // with the error, or else by running the handler
 	actionHoldForMeta                          // until there is a meta leader; respond if it cannot be held
 	actionHoldForLeader                        // until the stream has a leader; likewise
+	actionHoldForServer                        // until a server of the stream is online; likewise
 )
 
 // chooseAction returns what a server does with a request, and the error of its response, if any.
@@ -75,15 +80,17 @@ func chooseForReplicated(v *requestView) (responderAction, *api.Error) {
 		return actionIgnore, nil
 	case slices.Contains(v.assignment.Members, v.server):
 		return actionHoldForLeader, leaderlessError(v)
+	case v.endpoint == "stream_delete":
+		return actionRespond, leaderlessError(v)
 	}
-	return actionRespond, leaderlessError(v)
+	return actionHoldForServer, leaderlessError(v)
 }
 
 // leaderlessError returns the error for a request about a stream without a leader, or nil if it needs none.
 func leaderlessError(v *requestView) *api.Error {
 	switch {
 	case v.endpoint == "stream_delete" && v.metaLeaderLost:
-		return api.ErrClusterNotAvail // at once: the client would time out while this server waits for one
+		return api.ErrClusterNotAvail // the client would time out while this server waits for one
 	case v.endpoint == "stream_delete":
 		return nil // it needs only the meta group
 	case v.replica == nil:
@@ -101,10 +108,12 @@ func chooseForRemote(v *requestView) (responderAction, *api.Error) {
 		return actionIgnore, nil
 	case v.endpoint == "stream_delete":
 		return actionRespond, nil
+	case !v.hasReply:
+		return actionIgnore, nil
 	case v.endpoint == "consumer_info":
-		return actionRespond, api.ErrConsumerOffline
+		return actionHoldForServer, api.ErrConsumerOffline
 	}
-	return actionRespond, api.ErrStreamOffline
+	return actionHoldForServer, api.ErrStreamOffline
 }
 
 // chooseForLocal is chooseAction for an unreplicated stream that is assigned to this server.
@@ -147,9 +156,11 @@ func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
 	action, err := chooseAction(&v)
 	switch action {
 	case actionHoldForMeta:
-		return !ce.holdRequest(r, time.Unix(0, ce.leaderSeen.Load()), ce.registrar.Leader), err
+		return !ce.holdRequest(r, electionWait(time.Unix(0, ce.leaderSeen.Load())), ce.registrar.Leader), err
 	case actionHoldForLeader:
 		return !r.holdForLeader(ce, v.assignment, v.replica), err
+	case actionHoldForServer:
+		return !r.holdForServer(ce, v.assignment), err
 	default:
 		return action == actionRespond, err
 	}
@@ -205,13 +216,24 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 	if leadership != nil {
 		since = leadership.Since
 	}
-	return ce.holdRequest(r, since, func() (string, bool) {
+	return ce.holdRequest(r, max(electionWait(since), standInDelay), func() (string, bool) {
 		rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name))
 		if rep == nil {
 			return "", false // the replica is about to be created
 		}
 		leader := rep.Leadership().Leader
 		return leader, leader != ""
+	})
+}
+
+// holdForServer holds a request until a server of its stream is online, and reports whether it did.
+func (r *request) holdForServer(ce *clusterEngine, a *meta.Assignment) bool {
+	r.About, r.HeldFor = a.StreamConfig.Name, a.ID
+	return ce.holdRequest(r, standInDelay, func() (string, bool) {
+		if i := slices.IndexFunc(a.Members, ce.node.State().IsPresent); i >= 0 {
+			return a.Members[i], true
+		}
+		return "", false
 	})
 }
 

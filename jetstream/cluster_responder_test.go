@@ -66,8 +66,9 @@ func TestChooseAction(t *testing.T) {
 
 		{"remote, online", metaLeader(view{assignment: remote, ownerOnline: true}), actionIgnore, nil},
 		{"remote, offline, meta follower", view{assignment: remote, hasMetaLeader: true}, actionIgnore, nil},
-		{"remote, offline", metaLeader(view{assignment: remote}), actionRespond, api.ErrStreamOffline},
-		{"remote, offline, consumer", metaLeader(view{assignment: remote, endpoint: "consumer_info"}), actionRespond, api.ErrConsumerOffline},
+		{"remote, offline", metaLeader(view{assignment: remote, hasReply: true}), actionHoldForServer, api.ErrStreamOffline},
+		{"remote, offline, no reply subject", metaLeader(view{assignment: remote}), actionIgnore, nil},
+		{"remote, offline, consumer", metaLeader(view{assignment: remote, endpoint: "consumer_info", hasReply: true}), actionHoldForServer, api.ErrConsumerOffline},
 		{"remote, offline, delete", metaLeader(view{assignment: remote, endpoint: "stream_delete"}), actionRespond, nil},
 
 		{"leader", view{assignment: member, replica: leader}, actionRespond, nil},
@@ -78,7 +79,7 @@ func TestChooseAction(t *testing.T) {
 		{"leaderless, info", standIn(view{assignment: member, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
 		{"leaderless, scale down", standIn(view{assignment: member, replica: leaderless, shrinksToSurvivor: true}), actionHoldForLeader, nil},
 		{"replica not open yet", standIn(view{assignment: member, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
-		{"all replicas offline", standIn(view{assignment: outsider}), actionRespond, api.ErrStreamOffline},
+		{"all replicas offline", standIn(view{assignment: outsider}), actionHoldForServer, api.ErrStreamOffline},
 		{"all replicas offline, delete", standIn(view{assignment: outsider, endpoint: "stream_delete"}), actionRespond, nil},
 		{"delete without a meta leader", standIn(view{assignment: member, endpoint: "stream_delete", metaLeaderLost: true}), actionHoldForLeader, unavailable},
 	} {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -54,4 +55,28 @@ func TestLogNamesTheWayOut(t *testing.T) {
 		"or continue with one replica, which loses nothing (nats stream edit TWO --replicas 1), or delete the stream", other))
 	s.awaitLog(left, "or continue without them (midge js rescue THREE --account A)")
 	s.awaitLog(left, "start them with their disks or, if those are lost for good, run midge js rescue")
+}
+
+// A server that responds in place of another may only be cut off from it, so its refusal leaves time for the true
+// response. That also holds when the stream has had no leader for longer than an election takes. [JC-21]
+func TestRefusalsLeaveTimeForTheLeader(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	gone := s.fill(s.clients[0], "TWO", 2)
+	one := "ONE"
+	for s.fill(s.clients[0], one, 1) != gone {
+		one += "X"
+	}
+	s.stop(gone)
+	nc := s.conns[(gone+1)%3]
+	for _, stream := range []string{"TWO", "TWO", "TWO", one} { // the first waits for an election
+		s.await("the purge is refused", func() error {
+			began := time.Now()
+			m, err := nc.Request("$JS.API.STREAM.PURGE."+stream, nil, 3*time.Second)
+			if err == nil && (!strings.Contains(string(m.Data), `"code":50`) || time.Since(began) < 500*time.Millisecond) {
+				t.Fatalf("%s: the response after %v is %s", stream, time.Since(began), m.Data)
+			}
+			return err
+		})
+	}
 }
