@@ -238,8 +238,8 @@ func (g *Group) membersAt(index uint64) members {
 }
 
 // TransferLeadership transfers leadership to the named server or, if server is empty, to the one with the
-// longest log. The group stops accepting proposals and waits until all its entries are committed
-// before the transfer, so nothing is rolled back.
+// longest log. The group stops accepting proposals and waits until all its entries are committed and
+// the read index requests so far are confirmed, so nothing is rolled back and no response is lost.
 func (g *Group) TransferLeadership(server string) error {
 	if !g.leads {
 		return ErrNotLeader
@@ -258,15 +258,15 @@ func (g *Group) TransferLeadership(server string) error {
 		return fmt.Errorf("group %s: no server to hand over to", g.name)
 	}
 	g.wake()
-	g.successor, g.transferTicks = best, 2*electionTicks
+	g.successor, g.transferTicks, g.transferRead = best, 2*electionTicks, g.readRequested
 	g.scheduleWork()
 	g.transferWhenIdle()
 	return nil
 }
 
-// transferWhenIdle transfers leadership once no proposal is outstanding.
+// transferWhenIdle transfers leadership once no proposal and no earlier read index request is outstanding.
 func (g *Group) transferWhenIdle() {
-	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 {
+	if g.successor != 0 && g.leads && len(g.uncommitted) == 0 && g.readConfirmed >= g.transferRead {
 		g.callRaft(func() error {
 			g.node.TransferLeader(g.successor)
 			return nil

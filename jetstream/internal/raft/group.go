@@ -57,6 +57,7 @@ type Group struct {
 	memberChange     uint64   // index of a membership change whose commit others may not know of, 0 for none
 	successor        uint64   // the target of a leadership transfer
 	transferTicks    int      // until the transfer times out
+	transferRead     uint64   // the last read index request before the transfer
 
 	learnerHeard map[uint64]int // by member: the tick when a learner last sent something
 

@@ -264,6 +264,25 @@ func TestTransferLeadership(t *testing.T) {
 	}
 }
 
+// A leader transfers leadership only after its reads are confirmed: their responses wait for that, as do the
+// refusals of publishes. [JC-40]
+func TestTransferWaitsForReads(t *testing.T) {
+	w := newCluster(t)
+	w.tickUntil(t, "complete", w.healthy)
+	first := w.leader(0)
+	w.read(first, 0)
+	if err := first.host.Group(groupName(0)).TransferLeadership(""); err != nil {
+		t.Fatal(err)
+	}
+	w.exchange(t)
+	if next := w.leader(0); next == nil || next == first {
+		t.Fatalf("nobody else leads:%s", w)
+	}
+	if w.stats.reads != 1 {
+		t.Errorf("%d reads were answered, want 1", w.stats.reads)
+	}
+}
+
 // Groups that nobody uses have no clock: their servers exchange one heartbeat for all.
 func TestQuiescedGroupsAreSilent(t *testing.T) {
 	w := newCluster(t)
