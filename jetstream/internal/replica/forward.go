@@ -82,9 +82,8 @@ func (rep *Replica) serveForwarding(step *catchup.Forwarding) bool {
 	for _, p := range step.Publishes {
 		r.forwarded.add(p)
 	}
-	if r.complete = step.Step == catchup.StepLast; step.Step != catchup.StepMore {
-		signal(r.heard)
-	}
+	r.step = step.Step
+	signal(r.heard)
 	return true
 }
 

@@ -24,11 +24,11 @@ type forwarding struct {
 	id       uint64
 	isLeader bool          // this replica is the leader, not the successor
 	settled  chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
-	heard    chan struct{} // signaled once the other replica has sent its last step
+	heard    chan struct{} // signaled for each step of the other replica
 
 	held      publishBuffer
 	forwarded publishBuffer        // on the successor: the publishes that the leader has forwarded
-	complete  bool                 // the leader has forwarded all of them
+	step      catchup.Step         // the other replica's latest; StepLast once all of them are forwarded
 	subs      []*core.Subscription // to the stream's subjects, while this replica does not lead
 }
 

@@ -19,7 +19,7 @@ const (
 
 // takeLead holds publishes until this replica leads and has those of the leader before it.
 func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
-	broker, late := rep.Stream.Env.Broker, time.After(forwardTimeout)
+	broker := rep.Stream.Env.Broker
 	// Publishes that are already in flight to this server, for other subscribers, may have been stored by the
 	// leader.
 	broker.AwaitRoutes(routeTimeout)
@@ -28,12 +28,12 @@ func (rep *Replica) takeLead(r *forwarding, from *catchup.Forwarding) {
 		rep.subscribe(r)
 	})
 	broker.AwaitRoutes(routeTimeout)
-	if rep.sendStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.await(r.heard, late) && rep.gate.isComplete(r) {
-		rep.await(r.settled, late)
+	if rep.sendStep(from.Leader, &catchup.Forwarding{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwarded(r) {
+		rep.await(r.settled, time.After(forwardTimeout))
 	}
 	var t *twins
 	rep.openGate(r, func(held []catchup.Publish) {
-		if !r.complete || rep.lead != from.Term+1 { // a leader in between may have stored them
+		if r.step != catchup.StepLast || rep.lead != from.Term+1 { // a leader in between may have stored them
 			return
 		}
 		t = newTwins(r.forwarded.list)
@@ -56,10 +56,14 @@ func (g *gate) isSuccessor() (takes bool) {
 	return takes
 }
 
-// isComplete reports whether the leader has forwarded all that it has held.
-func (g *gate) isComplete(r *forwarding) (complete bool) {
-	g.change(func() { complete = r.complete })
-	return complete
+// awaitForwarded waits for the leader's last step, and reports whether it has forwarded all that it has held.
+// The timeout applies to each step, since their number depends on how much was published.
+func (rep *Replica) awaitForwarded(r *forwarding) bool {
+	step := catchup.StepMore
+	for step == catchup.StepMore && rep.await(r.heard, time.After(forwardTimeout)) {
+		rep.gate.change(func() { step = r.step })
+	}
+	return step == catchup.StepLast
 }
 
 // subscribe subscribes a successor to the stream's subjects, unless it leads already. It runs on the

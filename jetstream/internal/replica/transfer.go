@@ -25,7 +25,7 @@ import (
 const (
 	// routeTimeout is how long a step waits for a server that does not answer on its routes.
 	routeTimeout = 500 * time.Millisecond
-	// forwardTimeout is how long a leader and its successor wait for each other.
+	// forwardTimeout is how long a leader and its successor wait for each other's next step.
 	forwardTimeout = 3 * time.Second
 	// forwardBytes is roughly how much is forwarded in one step.
 	forwardBytes = 512 << 10

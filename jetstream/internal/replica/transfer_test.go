@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,6 +63,33 @@ func TestForwardingStoresEachPublishOnce(t *testing.T) {
 		x.send(1, "s.x", "", "both")
 		x.send(1, "s.x", "", "successor")
 		x.expectStored("leader", "both", "both", "late", "both", "successor")
+	})
+}
+
+// The successor waits for as long as the leader keeps forwarding, however long all steps take together. [JC-40]
+func TestSlowForwardingLosesNothing(t *testing.T) {
+	withTrio(t, func(t *testing.T, x *trio) {
+		for _, b := range x.brokers {
+			b.stream.Env.MaxBufferedBytes = 16 * forwardBytes
+		}
+		large := strings.Repeat("x", forwardBytes)
+		x.transferWith(func(s catchup.Step) bool {
+			switch s {
+			case catchup.StepExpect:
+				for range 3 {
+					x.send(0, "s.x", "", large)
+					synctest.Wait()
+				}
+			case catchup.StepMore, catchup.StepLast:
+				<-time.After(forwardTimeout / 2)
+			default:
+			}
+			return true
+		})
+		<-time.After(4 * forwardTimeout)
+		if n := len(x.texts(1)); n != 3 {
+			t.Errorf("the stream has %d messages, want 3", n)
+		}
 	})
 }
 
