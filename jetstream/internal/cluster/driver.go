@@ -26,8 +26,7 @@ const (
 	maintainInterval = time.Second
 	// inlineBytes is the size up to which a frame is processed on the goroutine that received it.
 	inlineBytes = 64 << 10
-	// maxInlineWrites is how many batches the goroutine that runs the groups writes itself, if they need no
-	// sync.
+	// maxInlineWrites is how many batches the goroutine that runs the groups writes itself, if they are quick.
 	maxInlineWrites = 4
 )
 
@@ -243,7 +242,7 @@ func (d *driver) runEvents() {
 // work.
 func (d *driver) endTurn(wake func(raft.Listener)) {
 	b := d.workOnGroups()
-	for n := 0; n < maxInlineWrites && b != nil && !b.WaitsForDisk(); n++ {
+	for n := 0; n < maxInlineWrites && b != nil && b.IsQuick(); n++ {
 		err := b.Write()
 		if errors.Is(err, store.ErrFull) {
 			break // writeBatches waits for space, on its own goroutine

@@ -283,6 +283,26 @@ func TestTransferWaitsForReads(t *testing.T) {
 	}
 }
 
+// A large batch is not for the host's goroutine, even if it needs no sync: all groups would fall silent meanwhile.
+func TestLargeBatchIsNotQuick(t *testing.T) {
+	w, err := newWorld(1, noDefect, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.tickUntil(t, "quiesced", w.settled)
+	h := w.leader(0).host
+	for _, size := range []int{100, 2 * quickBytes} {
+		if err := h.Group(groupName(0)).Propose(func(uint64) []byte { return make([]byte, size) }); err != nil {
+			t.Fatal(err)
+		}
+		b := h.Work()
+		if want := size < quickBytes; b.IsQuick() != want {
+			t.Errorf("IsQuick with an entry of %d bytes = %v, want %v", size, !want, want)
+		}
+		h.Written(b, b.Write())
+	}
+}
+
 // Groups that nobody uses have no clock: their servers exchange one heartbeat for all.
 func TestQuiescedGroupsAreSilent(t *testing.T) {
 	w := newCluster(t)

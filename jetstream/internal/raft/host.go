@@ -95,8 +95,12 @@ type reply struct {
 // can be tried again.
 func (b *Batch) Write() error { return b.journal.Write() }
 
-// WaitsForDisk reports whether Write waits for the disk, which takes a while.
-func (b *Batch) WaitsForDisk() bool { return b.journal.WaitsForDisk() }
+// quickBytes is the size up to which a batch counts as quick to write.
+const quickBytes = 256 << 10
+
+// IsQuick reports whether Write has little to write and does not wait for the disk. Any other batch is for
+// another goroutine: no group sends or answers heartbeats while the host's own is busy.
+func (b *Batch) IsQuick() bool { return !b.journal.WaitsForDisk() && b.journal.Bytes() <= quickBytes }
 
 // Open opens the groups' host on a journal, and writes a record that distinguishes this run of the
 // server from others. The groups in the journal are opened by Restart.
@@ -368,7 +372,7 @@ func (h *Host) Written(b *Batch, err error) {
 	}
 	h.opt.Journal.Finish(b.journal)
 	h.placeIsStale = h.placeIsStale || len(b.groups) > 0
-	if h.placeIsStale && b.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
+	if h.placeIsStale && b.journal.WaitsForDisk() { // writing only the marks of other servers is no progress worth announcing
 		h.self.place, h.placeIsStale = h.opt.Journal.Place(), false
 	}
 	for _, g := range b.groups {

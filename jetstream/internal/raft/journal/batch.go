@@ -77,17 +77,21 @@ func (j *Journal) Take() *Batch {
 // only entries from AppendUnsynced is left to the operating system.
 func (b *Batch) WaitsForDisk() bool { return b.sync }
 
+// Bytes returns an upper bound on the size of the batch's records.
+func (b *Batch) Bytes() (size int) {
+	for i := range b.writes {
+		size += maxRecordBytes(&b.writes[i].content)
+	}
+	return size
+}
+
 // Write writes the batch, and syncs it if WaitsForDisk reports true. After store.ErrFull it can be retried;
 // after any other error the journal must be reopened.
 func (b *Batch) Write() error {
 	b.journal.writing.Lock()
 	defer b.journal.writing.Unlock()
 	s := b.journal.store
-	size := 0
-	for i := range b.writes {
-		size += maxRecordBytes(&b.writes[i].content)
-	}
-	text := slices.Grow(b.journal.scratch[:0], size)
+	text := slices.Grow(b.journal.scratch[:0], b.Bytes())
 	if b.journal.scratch = text; cap(text) > splitBytes {
 		b.journal.scratch = nil
 	}
