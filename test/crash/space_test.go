@@ -14,7 +14,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -88,7 +87,8 @@ func countBytes(dir string) (n int64) {
 }
 
 // An atomic batch is one entry of the stream's log, and the size of an entry is limited. A batch above it is refused,
-// and the stream continues.
+// and the stream continues. Whether the largest batch crosses a route within the election timeout depends on the
+// host, so TestLargestBatchIsReplicated stores that one, in fake time.
 func TestBatchTooLargeToReplicate(t *testing.T) {
 	x := startTrio(t, "2m")
 	x.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, AllowAtomicPublish: true})
@@ -110,12 +110,11 @@ func TestBatchTooLargeToReplicate(t *testing.T) {
 		}
 		return response
 	}
-	for messages, want := range map[int]string{40: "atomic publish batch is too large: 24", 24: `"count":24`} {
-		harness.Within(t, 2*time.Minute, fmt.Sprintf("a batch of %d MB gets %s", messages, want), func() bool {
-			response := publishBatch(nuid.Next(), messages)
-			t.Logf("%d MB: %s", messages, response)
-			return strings.Contains(response, want) // on a busy host the leader may change meanwhile
-		})
+	if response := publishBatch("large", 40); !strings.Contains(response, "atomic publish batch is too large: 24") {
+		t.Errorf("a batch of 40 MB: %s", response)
+	}
+	if response := publishBatch("small", 2); !strings.Contains(response, `"seq":2,`) {
+		t.Errorf("a batch of 2 MB: %s", response)
 	}
 	x.awaitCurrent()
 	x.expectNoReplicaFailed()

@@ -120,6 +120,7 @@ func (x *trio) loses(to string) bool {
 func (x *trio) start(i int) {
 	x.t.Helper()
 	cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Storage: api.FileStorage, Duplicates: time.Hour, Replicas: 3, FirstSeq: x.firstSeq, MaxMsgsPerSubject: x.perSubject}
+	cfg.AllowAtomicPublish = true
 	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
 		x.t.Fatal(err)
 	}
