@@ -104,6 +104,9 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	return plan, nil
 }
 
+// maxRunSpan bounds the sequences of segments that are merged: positions in a segment have 32 bits for them.
+const maxRunSpan = 1 << 30
+
 // chooseRunLocked finds adjacent segments worth rewriting as one: they are half garbage, or small. It
 // leaves damaged segments alone, unless other replicas can repair them.
 func (s *Store) chooseRunLocked(budget int64) []*segment {
@@ -129,7 +132,7 @@ func (s *Store) chooseRunLocked(budget int64) []*segment {
 			}
 			live += g.liveBytes + g.overhead
 			size += n
-			if live > budget || live > s.opt.SegmentBytes && j > i || g.head.Last-s.segs[i].base > 0 && g.lastSeq-s.segs[i].base > 1<<30 {
+			if live > budget || j > i && (live > s.opt.SegmentBytes || g.lastSeq >= s.segs[i].base+maxRunSpan) {
 				break
 			}
 			if j > i || 2*garbage >= n && garbage > 0 {
