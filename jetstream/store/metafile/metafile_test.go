@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -94,5 +95,18 @@ func TestRemoveMeta(t *testing.T) {
 	}
 	if left, err := List(disk, "x"); err != nil || len(left) > 0 {
 		t.Errorf("left are %q, %v", left, err)
+	}
+}
+
+// A segment counts under each name that quarantine gives it.
+func TestHoldsOwn(t *testing.T) {
+	for prefix, want := range map[string]bool{"": true, "lost-": true, "lost-2-": true, "2-": false, "lost-old-": false} {
+		disk, name := vfs.NewMem(), prefix+format.SegmentName(7)
+		if err := errors.Join(disk.MkdirAll("x"), CreateFile(disk, "x/"+name, nil, true)); err != nil {
+			t.Fatal(err)
+		}
+		if got := HoldsOwn(disk, "x"); got != want {
+			t.Errorf("HoldsOwn with %s = %v, want %v", name, got, want)
+		}
 	}
 }

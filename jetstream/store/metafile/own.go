@@ -21,7 +21,7 @@ func HoldsOwn(fs vfs.FS, dir string) bool {
 		return false
 	}
 	for _, n := range names {
-		if _, ok := format.ParseName(strings.TrimPrefix(n, format.LostPrefix), format.SegmentSuffix); ok {
+		if _, ok := format.ParseName(trimLostPrefix(n), format.SegmentSuffix); ok {
 			return true
 		}
 	}
@@ -81,11 +81,7 @@ func isOwn(fs vfs.FS, dir, name string) (bool, error) {
 // recognize is isOwn, but returns every error of reading the file.
 func recognize(fs vfs.FS, dir, name string) (bool, error) {
 	base := strings.TrimSuffix(name, format.TempSuffix)
-	kept := strings.TrimPrefix(base, format.LostPrefix)
-	if n, rest, more := strings.Cut(kept, "-"); kept != base && more && strings.Trim(n, "0123456789") == "" {
-		kept = rest
-	}
-	if isStoreFile(kept) {
+	if isStoreFile(trimLostPrefix(base)) {
 		return true, nil
 	}
 	switch {
@@ -97,6 +93,15 @@ func recognize(fs vfs.FS, dir, name string) (bool, error) {
 		return beginsWith(fs, path.Join(dir, name), format.MetaMagic)
 	}
 	return false, nil
+}
+
+// trimLostPrefix returns the name that a file had before it was quarantined as lost-NAME or lost-N-NAME.
+func trimLostPrefix(name string) string {
+	name, lost := strings.CutPrefix(name, format.LostPrefix)
+	if n, rest, more := strings.Cut(name, "-"); lost && more && strings.Trim(n, "0123456789") == "" {
+		return rest
+	}
+	return name
 }
 
 // IsUnfinished reports whether a file is metadata that Write had not completed when the system stopped, and
