@@ -126,6 +126,7 @@ func freeAddrs(n int) (addrs []string, err error) {
 		if err != nil {
 			return nil, err
 		}
+		freeport.Release(port) // its server has long ended when it comes again
 		addrs = append(addrs, fmt.Sprint("127.0.0.1:", port))
 	}
 	return addrs, nil

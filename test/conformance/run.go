@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/midge-nats/midge/test/harness"
 )
 
 // programs are the binaries that play the servers of a scenario.
@@ -89,7 +91,7 @@ func (r *run) serverVariables(name string) map[string]string {
 	variables := map[string]string{"name": name, "store": r.path("store-" + name), "dir": r.dir}
 	for _, listener := range listeners {
 		if r.scenario.mentions("." + name + "." + listener) {
-			variables[listener] = fmt.Sprintf("127.0.0.1:%d", reservePort(r.t))
+			variables[listener] = harness.FreeAddr(r.t)
 		}
 	}
 	return variables

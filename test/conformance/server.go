@@ -10,45 +10,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // listeners are the addresses that a template may ask of a server.
 var listeners = []string{"client", "cluster", "gateway", "leaf", "mon"}
-
-// ports are those of the scenarios that are running. harness.FreePort returns a
-// port again once nobody listens on it, which is also true of a killed server's.
-var ports = struct {
-	// The lock is also held for reading while a process starts: between fork and
-	// exec it would keep open the listener with which FreePort tries a port.
-	sync.RWMutex
-	reserved map[int]bool
-}{reserved: make(map[int]bool)}
-
-// reservePort returns a port that stays the test's until it ends.
-func reservePort(t testing.TB) int {
-	ports.Lock()
-	defer ports.Unlock()
-	port := harness.FreePort(t)
-	for tries := len(ports.reserved); ports.reserved[port]; tries-- {
-		if tries == 0 {
-			t.Fatal("the scenarios that are running use all ports: lower -parallel")
-		}
-		port = harness.FreePort(t)
-	}
-	ports.reserved[port] = true
-	t.Cleanup(func() {
-		ports.Lock()
-		defer ports.Unlock()
-		delete(ports.reserved, port)
-	})
-	return port
-}
 
 // process is a program that a run has started.
 type process struct {
@@ -69,10 +37,7 @@ func (r *run) launch(program string, args []string, env map[string]string, stdou
 	}
 	out, errs := r.appendTo(stdout), r.appendTo(stderr)
 	cmd.Stdout, cmd.Stderr = out, errs
-	ports.RLock()
-	err := cmd.Start()
-	ports.RUnlock()
-	r.check(err)
+	r.check(cmd.Start())
 	p := &process{cmd: cmd, ended: make(chan struct{})}
 	r.processes = append(r.processes, p)
 	go func() {

@@ -26,11 +26,12 @@ var block struct {
 	sync.Mutex
 	guard net.Listener // listens on the first port while the process runs: the block is taken
 	first int
-	used  int // how many ports were returned, over and over from the first
+	tried int             // how many ports were tried, over and over from the first
+	taken [blockSize]bool // by offset: returned by Next, and not released
 }
 
-// Next returns a port of the loopback address on which nobody listens. A port comes
-// again only after hundreds of others.
+// Next returns a port of the loopback address on which nobody listens. It does not return that port again
+// before Release, since its server may be starting or restarting, and then only after hundreds of others.
 func Next() (int, error) {
 	block.Lock()
 	defer block.Unlock()
@@ -38,13 +39,24 @@ func Next() (int, error) {
 		return 0, errors.New("other test processes have all ports")
 	}
 	for range blockSize {
-		port := block.first + 1 + block.used%(blockSize-1)
-		block.used++
-		if l := listenOn(port); l != nil {
-			return port, l.Close()
+		offset := 1 + block.tried%(blockSize-1)
+		block.tried++
+		if block.taken[offset] {
+			continue
+		}
+		if l := listenOn(block.first + offset); l != nil {
+			block.taken[offset] = true
+			return block.first + offset, l.Close()
 		}
 	}
 	return 0, errors.New("no port is free")
+}
+
+// Release lets Next return a port again.
+func Release(port int) {
+	block.Lock()
+	defer block.Unlock()
+	block.taken[port-block.first] = false
 }
 
 // reserveBlock takes a block that no other test process has, and reports whether there was one.
