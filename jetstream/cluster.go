@@ -41,6 +41,7 @@ type clusterEngine struct {
 	dedupe      rpc.Dedupe
 
 	interrupted interruptedCreates
+	returning   returningState
 
 	heldReads heldReads
 	repeater  *rpc.Repeater
@@ -124,6 +125,8 @@ func (e *Engine) startCluster() error {
 		ce.held.Store(true)
 		ce.opening.Store(true)
 		ce.workers.Go("jetstream held streams", func() { ce.serveHeldStreams(leader) })
+	} else if ce.node.StartedWithMeta() {
+		ce.returning.begin()
 	}
 	if err := ce.rpc.Open(ce.node.NotePeer, ce.elsewhere.NoteUsage, ce.node); err != nil {
 		return errors.Join(err, ce.node.Close())
@@ -256,6 +259,9 @@ func (e *Engine) startClusterWork() {
 		return
 	}
 	ce.reconciler.Start()
+	if ce.returning.active.Load() {
+		ce.workers.Go("jetstream return", ce.finishReturn)
+	}
 	ce.workers.Go("jetstream cluster maintenance", ce.maintain)
 	e.broker.Go("jetstream offers", func() { group.Every(maintenanceInterval, ce.stop, ce.offerStreams) })
 	ce.workers.Go("jetstream reassign", func() { group.Every(maintenanceInterval, ce.stop, ce.registrar.Maintain) })
@@ -287,7 +293,7 @@ func (ce *clusterEngine) maintain() {
 			ce.retryPending()
 		}
 		wasCurrent = current
-		if current && !ce.caughtUp.Load() && !ce.opening.Load() && ce.reconciler.IsSettled() { // only here are all replicas known to be open
+		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.reconciler.IsSettled() { // only here are all replicas known to be open
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
 		}
 		ce.placer.SavePlaces(ce.node)

@@ -131,6 +131,7 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 	have.ID = identity(s)
 	rep := acc.replica(s)
 	if rep == nil {
+		have.Outlived = p.outlivesDeletion(s, want)
 		return have
 	}
 	have.Replica = &reconcile.Replica{
@@ -215,6 +216,8 @@ func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignm
 		return acc.quarantine(k.Stream)
 	case reconcile.Retire:
 		return acc.retire(k.Stream)
+	case reconcile.QuarantineDeleted:
+		return acc.quarantineDeleted(s)
 	case reconcile.QuarantineMigrated:
 		return acc.engine.cluster.Load().regroup.Quarantine(k)
 	case reconcile.Bootstrap:

@@ -66,7 +66,7 @@ func (e *Engine) metaProblems() []api.HealthProblem {
 			}
 			return ce.reconciler.Status(k).State == reconcile.Waiting // for an account that may never come
 		}
-		if ce.opening.Load() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.LacksReplica(e.opts.ServerName, isOpen)) {
+		if ce.isStarting() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.LacksReplica(e.opts.ServerName, isOpen)) {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
 		}
 		return nil

@@ -43,6 +43,8 @@ type requestView struct {
 	// Of any other stream.
 	ownerOnline bool   // the server that it is assigned to is online
 	openID      string // the ID of the stream that is open here, "" for none
+	starting    bool   // see clusterEngine.isStarting
+	pending     bool   // it may still be opened here, or this server's view of its assignment may be outdated
 	offline     bool   // it is on this server's disk and could not be opened
 	migrating   string // why its migration from a nats-server cluster waits, "" if it does not
 }
@@ -56,6 +58,7 @@ const (
 	actionHoldForMeta                          // until there is a meta leader; respond if it cannot be held
 	actionHoldForLeader                        // until the stream has a leader; likewise
 	actionHoldForServer                        // until a server of the stream is online; likewise
+	actionHoldForStart                         // until this server has finished starting; likewise
 )
 
 // chooseAction returns what a server does with a request, and the error of its response, if any.
@@ -118,8 +121,13 @@ func chooseForRemote(v *requestView) (responderAction, *api.Error) {
 
 // chooseForLocal is chooseAction for an unreplicated stream that is assigned to this server.
 func chooseForLocal(v *requestView) (responderAction, *api.Error) {
-	if v.openID != "" || v.offline || v.endpoint == "stream_delete" { // deleting a lost stream frees its name
+	switch {
+	case v.starting: // it may have been deleted, and then another server responds
+		return actionHoldForStart, api.ErrStreamOffline
+	case v.openID != "", v.offline, v.endpoint == "stream_delete": // deleting a lost stream frees its name
 		return actionRespond, nil
+	case v.pending, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a memory stream is recreated
+		return actionRespond, api.ErrStreamOffline
 	}
 	return actionRespond, api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
 }
@@ -161,6 +169,9 @@ func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
 		return !r.holdForLeader(ce, v.assignment, v.replica), err
 	case actionHoldForServer:
 		return !r.holdForServer(ce, v.assignment), err
+	case actionHoldForStart:
+		r.About, r.HeldFor = v.assignment.StreamConfig.Name, v.assignment.ID
+		return !ce.holdRequest(r, cluster.ElectionTimeout, func() (string, bool) { return v.server, !ce.isStarting() }), err
 	default:
 		return action == actionRespond, err
 	}
@@ -171,22 +182,22 @@ func (r *request) observe(ce *clusterEngine) requestView {
 	st, acc, name := ce.node.State(), r.account, r.streamToken()
 	v := requestView{
 		server: r.engine.opts.ServerName, endpoint: r.endpoint.typ, direct: r.direct, hasReply: r.reply != "",
-		hasMetaLeader: st.Leader != "" && st.Usable, isMetaLeader: st.Leads,
+		hasMetaLeader: st.Leader != "" && st.Usable, isMetaLeader: st.Leads, starting: ce.isStarting(),
 	}
 	if name == "" || acc == nil {
 		return v
 	}
-	a := ce.assignments.Get(acc.name, name)
+	a, s := ce.assignments.Get(acc.name, name), acc.stream(name)
+	if s == nil && a.IsLive() && !a.IsReplicated() && a.Members[0] == v.server {
+		acc.change.Lock() // it may be in the middle of a create, a delete or a change of replicas
+		a, s = ce.assignments.Get(acc.name, name), acc.stream(name)
+		v.pending = !st.CaughtUp || acc.unconfirmed(name) != nil || ce.regroup.HasWaiting(meta.Key{Account: acc.name, Stream: name})
+		acc.change.Unlock()
+	}
 	v.assignment = a
 	if a.IsLive() && !a.IsReplicated() && a.Members[0] != v.server {
 		v.ownerOnline = st.IsPresent(a.Members[0])
 		return v
-	}
-	s := acc.stream(name)
-	if s == nil && a.IsLive() && !a.IsReplicated() { // it is briefly closed while its group is dissolved
-		acc.change.Lock()
-		s = acc.stream(name)
-		acc.change.Unlock()
 	}
 	rep := ce.replicas.OfStream(s)
 	if rep != nil {

@@ -17,6 +17,7 @@ func TestChooseAction(t *testing.T) {
 	var (
 		local, remote    = assigned("", "A"), assigned("", "B")
 		member, outsider = assigned("G", "A", "B"), assigned("G", "B", "C")
+		inMemory         = &meta.Assignment{Record: local.Record, StreamConfig: &api.StreamConfig{Storage: api.MemoryStorage}}
 		deleted          = &meta.Assignment{Record: &meta.Record{ID: "1", Group: "G"}}
 
 		leader     = &replica.Leadership{Leader: "A", Leads: true}
@@ -62,6 +63,9 @@ func TestChooseAction(t *testing.T) {
 		{"local, open", view{assignment: local, openID: "1"}, actionRespond, nil},
 		{"local, offline", view{assignment: local, offline: true}, actionRespond, nil},
 		{"local, lost", view{assignment: local}, actionRespond, lost},
+		{"local, starting", view{assignment: local, openID: "1", starting: true}, actionHoldForStart, api.ErrStreamOffline},
+		{"local, not open yet", view{assignment: local, pending: true}, actionRespond, api.ErrStreamOffline},
+		{"local, not recreated yet", view{assignment: inMemory}, actionRespond, api.ErrStreamOffline},
 		{"local, lost, delete", view{assignment: local, endpoint: "stream_delete"}, actionRespond, nil},
 
 		{"remote, online", metaLeader(view{assignment: remote, ownerOnline: true}), actionIgnore, nil},

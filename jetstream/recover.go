@@ -143,7 +143,7 @@ func (acc *account) recoverStream(dir string) error {
 		return errors.Join(err, acc.closeUnstarted(s))
 	}
 	s.Start()
-	if err := s.Serve(); err != nil {
+	if err := acc.serveRecovered(s); err != nil {
 		return err
 	}
 	acc.registerStream(s)

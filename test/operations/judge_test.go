@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -196,13 +197,19 @@ func (w *world) checkDirect(srv *server, s *stream) error {
 	return nil
 }
 
+// outlivedText follows a stream's name in the log when the stream is quarantined after its deletion.
+const outlivedText = "' was deleted while this server was away, and has stored messages since"
+
 // checkFiles expects a directory only for the replicas that a server has. One that was quarantined may stay as long as
-// its stream exists.
+// its stream exists, or if the log says that it has messages from after the deletion.
 func (w *world) checkFiles(srv *server) error {
 	root := filepath.Join(srv.storeDir(), "jetstream")
 	for _, path := range must[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
 		id, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		name, _, aside := strings.Cut(name, ".aside-")
+		if aside && strings.Contains(string(must[[]byte](w.t)(os.ReadFile(srv.logFile()))), "> "+name+outlivedText) {
+			continue
+		}
 		if !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && (aside || s.mayBeOn(srv)) }) {
 			return fmt.Errorf("files are left in %s", strings.TrimPrefix(path, root))
 		}

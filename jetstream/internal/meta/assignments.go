@@ -25,11 +25,29 @@ type Assignment struct {
 	StreamConfig *api.StreamConfig // nil for one that was deleted
 	// Replaces is the ID of the deleted stream that had the name before, if this server saw that deletion.
 	Replaces string
+	replaced time.Time // when that stream was deleted
 }
 
 // Deletes reports whether the stream with an ID is known to be deleted: only then may its data be removed.
 func (a *Assignment) Deletes(id string) bool {
 	return a.StreamConfig == nil && a.ID == id || a.Replaces != "" && a.Replaces == id || slices.Contains(a.Deletions, id)
+}
+
+// DeletedBy returns when a stream that a deletes was deleted or, if that is not known, a later time.
+func (a *Assignment) DeletedBy(id string) time.Time {
+	switch {
+	case a.Replaces == id:
+		return a.replaced
+	case a.StreamConfig == nil:
+		return a.Deleted
+	}
+	return a.Created
+}
+
+// PurgedSince reports whether an account was purged after the given time.
+func (as *Assignments) PurgedSince(account string, t time.Time) bool {
+	a := as.Get(account, purgeName)
+	return a != nil && a.Deleted.After(t)
 }
 
 // Note records a committed change.
@@ -50,9 +68,9 @@ func (as *Assignments) Note(k Key, rec *Record) {
 		as.accounts[k.Account] = make(map[string]*Assignment)
 	}
 	if old := as.accounts[k.Account][k.Stream]; old != nil && old.ID == rec.ID {
-		a.Replaces = old.Replaces
+		a.Replaces, a.replaced = old.Replaces, old.replaced
 	} else if old != nil && old.StreamConfig == nil {
-		a.Replaces = old.ID
+		a.Replaces, a.replaced = old.ID, old.Deleted
 	}
 	as.accounts[k.Account][k.Stream] = a
 }

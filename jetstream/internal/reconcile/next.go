@@ -28,6 +28,8 @@ type Local struct {
 	OfflineID string
 	// Superseded is set if a newer stream has the name or subjects of the one that is open or offline here.
 	Superseded bool
+	// Outlived is set if the open stream has stored messages after its deletion, which this server did not know of.
+	Outlived bool
 	// Remains is set if quarantined or offline data is here that is known to be deleted.
 	Remains bool
 	// Unconfirmed is set if a stream on disk is held back, since it may be left over from a failed create.
@@ -88,6 +90,7 @@ const (
 	Replace                          // quarantine the replica, and create one if it is assigned here
 	Quarantine                       // the directory of an offline stream
 	Retire                           // quarantine a stream that has a successor
+	QuarantineDeleted                // see Local.Outlived
 	QuarantineMigrated               // a nats-server cluster's replica, since another one was chosen
 	Bootstrap                        // the group, from the unreplicated stream
 	SetMembers                       // tell the group which servers it should have
@@ -115,6 +118,8 @@ func Next(want *meta.Assignment, have *Local) Step {
 		return Step{Wait, "it is empty and has no assignment, and is not served until there is a meta leader"}
 	case have.Withdrawn:
 		return Step{Unassign, "its create has failed, and it is still assigned"}
+	case deleted && have.Outlived:
+		return Step{QuarantineDeleted, "it was deleted, and has stored messages since"}
 	case deleted && have.Account:
 		return Step{Delete, "it was deleted and is still open"}
 	case deleted:

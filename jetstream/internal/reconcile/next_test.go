@@ -52,6 +52,7 @@ func TestNext(t *testing.T) {
 		{"its create was given up", r1, Local{Account: true, Withdrawn: true}, Unassign},
 		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
+		{"deleted, and written since", deleted, Local{Account: true, ID: "id", Outlived: true}, QuarantineDeleted},
 		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
 		{"deleted, and quarantined", deleted, Local{Remains: true}, DeleteRemains},
 		{"its group was dissolved", assign("", 1, other, dissolved), replica("id", Replica{Group: "former"}), Drop},

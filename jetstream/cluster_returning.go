@@ -1,0 +1,108 @@
+package jetstream
+
+import (
+	"errors"
+	"path"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// An unreplicated stream may be deleted while its server is offline, and what the server acknowledged afterwards
+// would be deleted with it. So a returning server withholds these streams until it has caught up with the meta
+// group. They must also work without a meta leader, so the wait is bounded, and a stream that has stored messages
+// after its deletion is quarantined rather than removed. [JC-49]
+
+const (
+	// returnTimeout is how long a returning server waits for the meta group.
+	returnTimeout = leaderTimeout
+	// returnPollInterval is how often it checks.
+	returnPollInterval = 2 * time.Millisecond
+)
+
+// returningState is the progress of a server that has started with the assignments on its own disk.
+type returningState struct {
+	withholds atomic.Bool // recovered streams are not served yet
+	active    atomic.Bool // until the withheld streams are served
+}
+
+func (r *returningState) begin() {
+	r.withholds.Store(true)
+	r.active.Store(true)
+}
+
+// isStarting reports whether this server still holds streams back for the meta group.
+func (ce *clusterEngine) isStarting() bool { return ce.opening.Load() || ce.returning.active.Load() }
+
+// serveRecovered subscribes an unreplicated stream from disk to its subjects, unless it is or may be deleted.
+// change is held.
+func (acc *account) serveRecovered(s *stream.Stream) error {
+	if ce := acc.engine.cluster.Load(); ce != nil && ce.returning.withholds.Load() {
+		acc.withheld = append(acc.withheld, s)
+		return nil
+	}
+	if a := acc.assignment(s.Name); a != nil && a.Deletes(identity(s)) {
+		return nil // the reconciler removes it
+	}
+	return s.Resubscribe()
+}
+
+// finishReturn serves the withheld streams when the meta group is current, or after returnTimeout.
+func (ce *clusterEngine) finishReturn() {
+	for deadline := time.Now().Add(returnTimeout); !ce.isMetaCurrent() && time.Now().Before(deadline); {
+		select {
+		case <-time.After(returnPollInterval):
+		case <-ce.stop:
+			return
+		}
+	}
+	ce.returning.withholds.Store(false)
+	for _, acc := range ce.engine.accountList() {
+		acc.serveWithheld()
+	}
+	ce.returning.active.Store(false)
+	ce.retryPending()
+}
+
+// serveWithheld serves the account's withheld streams that are still open.
+func (acc *account) serveWithheld() {
+	acc.change.Lock()
+	defer acc.change.Unlock()
+	for _, s := range acc.withheld {
+		if acc.stream(s.Name) != s || s.IsStopped() {
+			continue
+		}
+		if err := acc.serveRecovered(s); err != nil {
+			acc.takeOffline(s.Name, errors.Join(err, acc.closeStream(s)))
+		}
+	}
+	acc.withheld = nil
+}
+
+// outlivesDeletion reports whether an unreplicated stream has messages on disk that it stored after its deletion.
+// A mirror has no messages of its own, and the purge of an account is to leave nothing.
+func (p *pass) outlivesDeletion(s *stream.Stream, want *meta.Assignment) bool {
+	id := identity(s)
+	if want == nil || !want.Deletes(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.PurgedSince(p.name, s.Created) {
+		return false
+	}
+	st := s.Messages.State()
+	return st.Messages > 0 && st.LastTime.After(want.DeletedBy(id))
+}
+
+// quarantineDeleted quarantines a stream that has outlived its deletion. It gets a new identity first, or its
+// directory would be removed as the remains of a deleted stream. change is held.
+func (acc *account) quarantineDeleted(s *stream.Stream) error {
+	acc.engine.log.Warnf("JetStream stream '%s > %s' was deleted while this server was away, and has stored messages since: its files are kept", acc.name, s.Name)
+	if err := acc.closeStream(s); err != nil {
+		acc.engine.log.Warnf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
+	}
+	err := stream.New(acc.streamEnv, s.Config(), s.Created.Add(time.Nanosecond), s.Dir).Save(s.Config())
+	if err == nil {
+		err = acc.quarantine(path.Base(s.Dir))
+	}
+	acc.reopenLater(s, err)
+	return err
+}
