@@ -14,6 +14,7 @@ type garbageCollector struct {
 	settled   uint64 // the least that the heap has held since the last release, in bytes
 	peak      uint64 // the most bytes allocated between two samples since the last burst was released
 	releases  int    // that are still due for the last burst
+	early     bool   // the last burst was released while the process still allocated
 }
 
 const (
@@ -51,14 +52,15 @@ func (g *garbageCollector) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peak = max(g.peak, fresh)
 	g.allocated, g.settled = allocated, min(g.settled, held)
-	if held > g.settled+max(minGrowth, g.settled/4) {
-		g.releases = releasesPerBurst
+	// What passed for the end of a burst may have been its slower part, whose memory settled then includes.
+	if held > g.settled+max(minGrowth, g.settled/4) || g.early && fresh <= quietBytes {
+		g.releases, g.early = releasesPerBurst, false
 	}
 	if fresh > max(quietBytes, g.peak/quietShare) || g.releases == 0 {
 		return false
 	}
 	if g.releases--; g.releases == 0 {
-		g.peak = 0
+		g.peak, g.early = 0, fresh > quietBytes
 	}
 	return true
 }

@@ -29,6 +29,10 @@ func TestReleasesOnlyAfterABurst(t *testing.T) {
 		{"a steady load", 10 * mb, 200 * mb, 20 * mb, 0},
 		{"a heap that stays large", 0, 1000 * mb, 1000 * mb, releasesPerBurst},
 		{"a little more of it", 0, 1100 * mb, 1000 * mb, 0},
+		{"a burst in a small heap", 50 * mb, 20 * mb, 0, 0},
+		{"its slower part", 10 * mb, 100 * mb, 60 * mb, releasesPerBurst},
+		{"its end", mb, 80 * mb, 10 * mb, releasesPerBurst},
+		{"idle after that", mb, 20 * mb, 10 * mb, 0},
 	} {
 		if got := releases(c.perLook, c.held, c.live); got != c.want {
 			t.Errorf("%s: %d releases, want %d", c.what, got, c.want)
