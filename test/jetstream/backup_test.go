@@ -26,7 +26,9 @@ func TestBackupAndRestore(t *testing.T) {
 		must[jetstream.Consumer](t)(s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy}))
 
 		nc := js.Conn()
-		about, chunks := backup(t, nc, "S")
+		to := nc.NewRespInbox()
+		about := requestBackup(t, nc, "S", to)
+		chunks := receiveChunks(t, harness.Subscribe(t, nc, to))
 		check(t, js.DeleteStream(ctx, "S"))
 		restore(t, nc, "S", about, chunks)
 
@@ -46,18 +48,28 @@ type archived struct {
 	State  json.RawMessage `json:"state"`
 }
 
+// backup subscribes before it requests: a server waits only briefly for a subscriber, and then sends to nobody.
 func backup(t *testing.T, nc *nats.Conn, stream string) (about archived, chunks [][]byte) {
 	t.Helper()
-	to := nc.NewRespInbox()
+	sub := harness.Subscribe(t, nc, nc.NewRespInbox())
+	return requestBackup(t, nc, stream, sub.Subject), receiveChunks(t, sub)
+}
+
+func requestBackup(t *testing.T, nc *nats.Conn, stream, to string) (about archived) {
+	t.Helper()
 	harness.RequestJSON(t, nc, "$JS.API.STREAM.SNAPSHOT."+stream, fmt.Sprintf(`{"deliver_subject":%q,"chunk_size":1024}`, to), &about)
-	sub := harness.Subscribe(t, nc, to)
+	return about
+}
+
+func receiveChunks(t *testing.T, sub *nats.Subscription) (chunks [][]byte) {
+	t.Helper()
 	for {
 		chunk := harness.Next(t, sub)
 		if len(chunk.Data) == 0 {
 			if status := chunk.Header.Get("Status"); status != "" && status != "204" {
 				t.Fatalf("the backup ended with %q", status)
 			}
-			return about, chunks
+			return chunks
 		}
 		chunks = append(chunks, chunk.Data)
 		if chunk.Reply != "" {
