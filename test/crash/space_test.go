@@ -46,11 +46,14 @@ func TestBusyReplicasFreeDiskSpace(t *testing.T) {
 			payload := make([]byte, []int{16 << 10, 900 << 10}[i%2])
 			for ctx.Err() == nil {
 				var refused *jetstream.APIError
-				if _, err := x.near[i%3].Publish(context.Background(), "s.x", payload); err == nil {
+				switch _, err := x.near[i%3].Publish(context.Background(), "s.x", payload); {
+				case err == nil:
 					stored.Add(int64(len(payload)))
-				} else if errors.As(err, &refused) {
+				case errors.As(err, &refused):
 					t.Error(err)
 					return
+				default:
+					awaitBacklog(ctx, x.near[i%3])
 				}
 			}
 		})
@@ -60,6 +63,16 @@ func TestBusyReplicasFreeDiskSpace(t *testing.T) {
 		harness.Within(t, time.Minute, fmt.Sprintf("N%d uses less than 150 MB", i+1), func() bool { return countBytes(dir) < most })
 	}
 	x.expectNoReplicaFailed()
+}
+
+// awaitBacklog returns once the stream has handled what was published before, or ctx is done. Publishers that
+// continued after a timeout would add to a slow stream's backlog, until all responses are late and its inbox is full.
+func awaitBacklog(ctx context.Context, js jetstream.JetStream) {
+	for ctx.Err() == nil {
+		if _, err := js.Stream(context.Background(), "S"); err == nil { // with the default timeout
+			return
+		}
+	}
 }
 
 // expectNoReplicaFailed checks the logs of the running servers for replicas that had to be reopened.
