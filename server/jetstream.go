@@ -272,9 +272,14 @@ func (s *Server) switchStreams(old, next *Options) error {
 		return nil
 	}
 	s.jetstream.Store(s.newJetStream(next))
-	wait, err := s.recallStreams(next)
+	return s.resumeStreams(next)
+}
+
+// resumeStreams starts a new engine on a running server. After an error JetStream is off.
+func (s *Server) resumeStreams(opts *Options) error {
+	wait, err := s.recallStreams(opts)
 	if err == nil && wait {
-		err = s.seekStreams(next)
+		err = s.seekStreams(opts)
 	}
 	if err != nil {
 		s.jetstream.Store(nil)
@@ -282,7 +287,7 @@ func (s *Server) switchStreams(old, next *Options) error {
 	return err
 }
 
-// restartStreams closes and reopens all streams, like two reloads that turn JetStream off and on.
+// restartStreams closes and reopens all streams, in a new engine.
 func (s *Server) restartStreams() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
@@ -292,14 +297,15 @@ func (s *Server) restartStreams() {
 		return
 	default:
 	}
-	off := *opts
-	off.JetStream = false
-	err := s.switchStreams(opts, &off)
-	if err == nil {
-		err = s.switchStreams(&off, opts)
+	e := s.jetstream.Swap(nil)
+	if e == nil {
+		return // a reload has turned JetStream off
 	}
+	e.Stop()
+	s.jetstream.Store(s.newJetStream(opts))
+	err := s.enableJetStream(opts) // first, or requests would be told that their accounts have no JetStream
 	if err == nil {
-		err = s.enableJetStream(opts)
+		err = s.resumeStreams(opts)
 	}
 	if err != nil {
 		s.log.Errorf("Restart JetStream: %v", err)
