@@ -184,8 +184,13 @@ func (w *world) checkServer(srv *server, page *api.Jsz, infos map[*stream]*strea
 	return nil
 }
 
-// checkDirect expects a response to a direct get exactly if the stream allows them.
+// checkDirect expects a response to a direct get exactly if the stream allows them. A mirror that was created
+// while it did keeps mirror_direct, and may respond in its place. [J-94]
 func (w *world) checkDirect(srv *server, s *stream) error {
+	respondsFor := func(m *stream) bool { return m.origin == s && m.config.MirrorDirect }
+	if !s.config.AllowDirect && slices.ContainsFunc(w.streams, respondsFor) {
+		return nil
+	}
 	c, err := w.connectTo(srv, s.account)
 	if err != nil {
 		return err
