@@ -168,6 +168,9 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 	if err == nil {
 		err = acc.assignNew(s, rs.config, rs.servers, nil)
 	}
+	if err != nil && errors.Is(err, api.ErrStreamNameExist) {
+		err = api.ErrStreamNameExistRestoreFailed
+	}
 	if err != nil {
 		return errors.Join(err, rs.undo(s))
 	}

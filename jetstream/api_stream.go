@@ -45,6 +45,9 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	s, made, err := acc.findOrAddStream(&q, r.Servers, r.follows())
+	if made && err != nil && errors.Is(err, api.ErrStreamNameExist) {
+		return r.followAssignment(&q.StreamConfig)
+	}
 	if err != nil {
 		return err
 	}
@@ -53,8 +56,10 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	// Wait without holding change: the other servers need their own lock to create a replica, and may be
 	// creating streams too.
-	if rep := acc.replica(s); rep != nil && !acc.awaitServed(rep) {
-		return api.ErrStreamCreate.With(errNoResponse)
+	if rep := acc.replica(s); rep != nil {
+		if err := acc.awaitServed(rep); err != nil {
+			return err
+		}
 	}
 	resp.DidCreate = true
 	r.noteWritten(s)
@@ -90,6 +95,9 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, foll
 		return nil, false, api.ErrStreamReplicasNotSupported
 	}
 	q.Stamp()
+	if s == nil && q.Replicas > 1 && len(servers) == 0 { // the request was for a stream that was deleted meanwhile
+		return nil, false, api.ErrClusterNotAvail
+	}
 	if s == nil {
 		s, err = acc.addStream(&q.StreamConfig, servers, follows)
 		return s, true, err
@@ -118,8 +126,12 @@ func (e *Engine) admitAssigned(account string, c *api.StreamConfig) *api.Error {
 	return nil
 }
 
-// admitToAccount returns an error if the account has no space for another stream.
+// admitToAccount returns an error if the account has no space for another stream. One whose name is assigned
+// needs none: it is refused for its name, which may be held by an earlier attempt of the same request.
 func (acc *account) admitToAccount(c *api.StreamConfig) *api.Error {
+	if acc.assignment(c.Name).IsLive() {
+		return nil
+	}
 	l, streams, err := acc.tier(c.Replicas)
 	if err != nil {
 		return err

@@ -177,7 +177,7 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 			ce.engine.serveForwarded(p, f)
 			return nil, nil
 		})
-	case cluster.AssignMethod, cluster.UnassignMethod:
+	case cluster.AssignMethod, cluster.UnassignMethod, cluster.FormedMethod:
 		return nil, ce.registrar.Serve(c)
 	case describeMethod:
 		return respondWith(c, func(q *describeRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
@@ -337,7 +337,8 @@ func (ce *clusterEngine) offerStream(s *stream.Stream) {
 		return
 	}
 	err := acc.assign(s, s.Config())
-	if err == nil || !err.IsTaken() {
+	// A refusal alone proves no conflict: the stream may have an assignment that has not arrived here yet.
+	if err == nil || !err.IsTaken() || acc.findConflict(s) == nil {
 		return // it is assigned, or will be offered again
 	}
 	acc.takeOffline(s.Name, errors.Join(errTaken, acc.closeStream(s)))

@@ -146,6 +146,28 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Vacant: r.Vacant})
 }
 
+// followAssignment responds to a create whose name the meta leader has given to another stream. If that has the
+// same configuration, an earlier attempt of the client was placed elsewhere, and its server gets the request.
+func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
+	ce, k := r.engine.cluster.Load(), meta.Key{Account: r.account.name, Stream: c.Name}
+	if a := ce.assignments.Get(k.Account, k.Stream); !a.IsLive() {
+		ce.assignments.AwaitChanged(k, a)
+	}
+	switch a := ce.assignments.Live(k.Account, k.Stream); {
+	case a == nil || ce.isAbandonedCreate(k, a):
+		return api.ErrClusterNotAvail
+	case !a.StreamConfig.Equal(c):
+		return api.ErrStreamNameExist
+	case !a.IsReplicated() && a.Members[0] == r.engine.opts.ServerName && c.Storage == api.FileStorage:
+		return errNotOnDisk
+	}
+	r.forwarding = forwarding{}
+	if done, err := r.placeStream(c); done {
+		return err
+	}
+	return api.ErrClusterNotAvail // the reconciler is about to open it here
+}
+
 // awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none. A
 // request that uses the name again would otherwise find the deleted stream.
 func (acc *account) awaitDeleted(name, id string) {

@@ -139,6 +139,7 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
+	have.Replica.BootstrapLost = p.isBootstrapLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
 		have.Replica.Alone, have.Replica.Difference = rep.AloneFor(others), p.describeDifference(k, want, others)
@@ -199,6 +200,8 @@ func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignm
 		return acc.settleUnconfirmed(k, want)
 	case reconcile.Unassign:
 		return acc.engine.cluster.Load().withdrawAbandoned(k, want)
+	case reconcile.Withdraw:
+		return acc.withdrawForming(k, want)
 	case reconcile.ContinueAlone:
 		acc.engine.log.Noticef("JetStream stream '%s > %s': the server of its other replica was removed, and this one continues", acc.name, k.Stream)
 		return rep.ContinueAlone()

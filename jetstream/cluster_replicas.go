@@ -38,7 +38,9 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 	}
 	entry := &meta.Record{ID: identity(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + identity(s), Identity: s.FileStore().Identity()}
 	entry.Follows = follows
+	entry.Forming = ce.node.State().CanConfirm(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
+		acc.noteAbandoned(s, err)
 		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil { // it would be served after a restart
 			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
 		}
@@ -54,24 +56,30 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 // createTimeout bounds the wait for a new stream's other replicas on servers that are only slow.
 const createTimeout = 15 * time.Second
 
-// awaitServed waits until a new replicated stream has a leader, and reports whether it has. It gives up after
-// rpc.Timeout unless a majority of its servers is online and reports no obstacle.
-func (acc *account) awaitServed(rep *replica.Replica) bool {
+// awaitServed waits until a new replicated stream has formed and has a leader. It gives up after rpc.Timeout
+// unless a majority of its servers is online and reports no obstacle.
+func (acc *account) awaitServed(rep *replica.Replica) *api.Error {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
-	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval) && rep.Leadership().Leader == ""; {
-		if time.Since(began) < rpc.Timeout {
+	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval); {
+		a, st := ce.assignments.Get(k.Account, k.Stream), ce.node.State()
+		switch id := identity(rep.Stream); {
+		case a != nil && a.Deletes(id):
+			return api.ErrClusterNotAvail // it was withdrawn, and the client may create it again
+		case a != nil && a.ID == id && !a.Forming && rep.Leadership().Leader != "":
+			return nil
+		case !acc.engine.isStarted():
+			return api.ErrClusterNotAvail
+		case time.Since(began) < rpc.Timeout:
 			continue
-		}
-		a, st := ce.assignments.Live(k.Account, k.Stream), ce.node.State()
-		if a == nil || time.Since(began) > createTimeout || !acc.engine.isStarted() {
-			return false
+		case !a.IsLive() || time.Since(began) > createTimeout:
+			return api.ErrStreamCreate.With(errNoResponse)
 		}
 		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.Obstacle(server, k) != "" })
 		if 2*len(able) <= len(a.Members) {
-			return false
+			return api.ErrStreamCreate.With(errNoResponse)
 		}
 	}
-	return true
+	return nil
 }
 
 // startGroup bootstraps the group of an open, unreplicated stream, and returns when the group is on disk.
@@ -93,7 +101,7 @@ func (acc *account) startGroup(s *stream.Stream, entry *meta.Record) error {
 
 // bootstrapGroup is startGroup without the waiting. It reports whether the group already existed.
 func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *replica.Replica, existed bool, err error) {
-	if rep, err = acc.newReplica(s, entry.Group); err != nil {
+	if rep, err = acc.newReplica(s, entry); err != nil {
 		return nil, false, err
 	}
 	s.Start()
@@ -110,12 +118,16 @@ func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *r
 }
 
 // newReplica creates the replica of an open stream, without starting it. After an error the stream is closed.
-func (acc *account) newReplica(s *stream.Stream, group string) (*replica.Replica, error) {
+func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.Replica, error) {
 	ce := acc.engine.cluster.Load()
 	k := meta.Key{Account: acc.name, Stream: s.Name}
+	var confirm func() bool
+	if entry.Forming {
+		confirm = func() bool { return ce.registrar.Confirm(k, entry.ID) == nil }
+	}
 	var rep *replica.Replica
 	rep, err := replica.New(s, replica.Options{
-		Server: acc.engine.opts.ServerName, Group: group, Groups: ce.node,
+		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, Confirm: confirm,
 		Ask:        replica.AskPeers(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
 		CanCompare: func() bool { return ce.node.State().CanCompare() },
 		Led:        func() { acc.publishElected(s, rep) },
@@ -238,7 +250,7 @@ func (acc *account) openReplica(a *meta.Assignment, belongs bool) error {
 	if err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
-	rep, err := acc.newReplica(s, a.Group)
+	rep, err := acc.newReplica(s, a.Record)
 	if err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
@@ -286,7 +298,11 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		return errTaken // it was an unreplicated stream, or a directory that somebody copied
 	}
 	s.Replicated, s.Identity = true, a.Identity // a store that has never had a message has none on disk
-	if err := s.Open(a.StreamConfig); err != nil {
+	c := a.StreamConfig
+	if s.Group == a.Group {
+		c = s.Config() // what the group has committed; the assignment may lag, or have an update that failed
+	}
+	if err := s.Open(c); err != nil {
 		return err
 	}
 	if s.Group != a.Group {
@@ -295,7 +311,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		}
 		return nil
 	}
-	rep, err := acc.newReplica(s, a.Group)
+	rep, err := acc.newReplica(s, a.Record)
 	if err != nil {
 		return err
 	}
@@ -354,6 +370,9 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 		if acc := ce.engine.account(k.Account); acc != nil {
 			acc.publishLost(rep)
 		}
+	}
+	if ce.isBootstrapLost(rep, ce.assignments.Get(k.Account, k.Stream)) {
+		ce.reconciler.Retry(k)
 	}
 	// No event signals a change of a group's members, so its leader checks every second.
 	who := rep.Leadership()

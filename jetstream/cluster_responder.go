@@ -98,6 +98,8 @@ func leaderlessError(v *requestView) *api.Error {
 		return nil // it needs only the meta group
 	case v.replica == nil:
 		return api.ErrStreamOffline
+	case v.assignment.Forming:
+		return api.ErrClusterNotAvail // it may yet be withdrawn, so no client may see that it exists
 	case v.endpoint == "stream_info", v.shrinksToSurvivor:
 		return nil // served by this replica
 	}
@@ -129,8 +131,10 @@ func chooseForLocal(v *requestView) (responderAction, *api.Error) {
 	case v.pending, v.assignment.StreamConfig.Storage == api.MemoryStorage: // a memory stream is recreated
 		return actionRespond, api.ErrStreamOffline
 	}
-	return actionRespond, api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
+	return actionRespond, errNotOnDisk
 }
+
+var errNotOnDisk = api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
 
 // chooseForUnassigned is chooseAction for an unknown or deleted stream, and for a request that names none.
 func chooseForUnassigned(v *requestView) (responderAction, *api.Error) {

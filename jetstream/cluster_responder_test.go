@@ -27,6 +27,8 @@ func TestChooseAction(t *testing.T) {
 		unavailable = api.ErrClusterNotAvail
 		lost        = api.ErrStreamOfflineReason.With("it is not on the disk of the server that has it")
 	)
+	forming := assigned("G", "A", "B")
+	forming.Forming = true
 	type view = requestView
 	standIn := func(v view) view {
 		v.standsIn, v.hasReply = true, true
@@ -81,6 +83,7 @@ func TestChooseAction(t *testing.T) {
 		{"leaderless, no reply subject", view{assignment: member, replica: leaderless, standsIn: true}, actionIgnore, nil},
 		{"leaderless", standIn(view{assignment: member, replica: leaderless}), actionHoldForLeader, unavailable},
 		{"leaderless, info", standIn(view{assignment: member, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
+		{"forming, info", standIn(view{assignment: forming, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, unavailable},
 		{"leaderless, scale down", standIn(view{assignment: member, replica: leaderless, shrinksToSurvivor: true}), actionHoldForLeader, nil},
 		{"replica not open yet", standIn(view{assignment: member, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
 		{"all replicas offline", standIn(view{assignment: outsider}), actionHoldForServer, api.ErrStreamOffline},
@@ -90,6 +93,23 @@ func TestChooseAction(t *testing.T) {
 		tt.view.server = "A"
 		if action, err := chooseAction(&tt.view); action != tt.action || !reflect.DeepEqual(err, tt.err) {
 			t.Errorf("%s: got action %d and error %v, want %d and %v", tt.name, action, err, tt.action, tt.err)
+		}
+	}
+}
+
+// A request that was held for a stream is dropped once another stream has the name, even by a server that
+// would respond to it otherwise. [JC-23]
+func TestHeldRequestIsForOneStream(t *testing.T) {
+	e, ce := new(Engine), new(clusterEngine)
+	e.cluster.Store(ce)
+	for id, want := range map[string]bool{"held": true, "successor": false} {
+		ce.assignments.Note(meta.Key{Account: "A", Stream: "S"}, &meta.Record{ID: id, Config: []byte(`{"name":"S"}`)})
+		r := &request{
+			engine: e, account: &account{name: "A"}, endpoint: &endpoint{typ: "stream_delete"},
+			forwarding: forwarding{Chosen: true, About: "S", HeldFor: "held"},
+		}
+		if ours, _ := r.claim(); ours != want {
+			t.Errorf("stream %q has the name: the request is claimed: %t", id, ours)
 		}
 	}
 }

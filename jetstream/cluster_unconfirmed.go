@@ -4,9 +4,12 @@ import (
 	"errors"
 	"path"
 	"sync"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
@@ -16,6 +19,7 @@ import (
 // A kill leaves a directory without an assignment. The client has meanwhile created the stream on another
 // server, so whatever this one acknowledged would be lost: it is unconfirmed, and not served until the meta
 // leader has decided. A timeout may leave an assignment without a directory: it is abandoned, and withdrawn.
+// So is a replicated stream whose bootstrap server is lost while its assignment is still forming.
 
 // interruptedCreates are a server's unconfirmed and abandoned streams.
 type interruptedCreates struct {
@@ -110,5 +114,31 @@ func (ce *clusterEngine) withdrawAbandoned(k meta.Key, want *meta.Assignment) er
 		return err
 	}
 	ce.interrupted.abandoned.CompareAndDelete(k, want.ID)
+	return nil
+}
+
+// isBootstrapLost reports whether a stream is forming, and cannot finish without a server that is offline or has
+// lost its disk. A replica with messages shows that the assignment is outdated, as in a restored meta group.
+func (ce *clusterEngine) isBootstrapLost(rep *replica.Replica, a *meta.Assignment) bool {
+	switch who := rep.Leadership(); {
+	case a == nil || !a.Forming || a.Group != rep.Group() || !rep.IsUnused():
+		return false
+	case who.Leader != "" && who.Leader != a.BootstrapServer, time.Since(who.Since) < cluster.ElectionTimeout:
+		return false
+	case a.BootstrapServer == ce.engine.opts.ServerName:
+		return !rep.HasGroup()
+	}
+	return !ce.node.State().IsPresent(a.BootstrapServer)
+}
+
+// withdrawForming deletes a stream whose bootstrap server is lost, unless a leader has confirmed it meanwhile.
+func (acc *account) withdrawForming(k meta.Key, want *meta.Assignment) error {
+	ce := acc.engine.cluster.Load()
+	if err := ce.registrar.Withdraw(k, want.ID); err != nil {
+		return err
+	}
+	if ce.assignments.AwaitChanged(k, want); acc.assignment(k.Stream).IsDeleted() {
+		acc.engine.log.Noticef("JetStream stream '%s > %s' is withdrawn: server %s was lost before its create had finished", acc.name, k.Stream, want.BootstrapServer)
+	}
 	return nil
 }

@@ -123,7 +123,7 @@ const leaderlessTimeout = 10
 func Open(opt Options) (*Node, error) {
 	node := &Node{
 		opt: opt, others: make(peers), otherSize: make(map[string]bool),
-		self: Peer{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Level: level},
+		self: Peer{Server: opt.Server, Size: max(opt.Size, 1), Compares: true, Confirms: true, Level: level},
 	}
 	node.countServers()
 	node.state.Store(&State{})

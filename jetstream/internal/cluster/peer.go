@@ -26,6 +26,8 @@ type Peer struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Compares is set if it supports comparing replicas, which earlier versions do not.
 	Compares bool `json:"compares,omitempty"`
+	// Confirms is set if it knows meta.Record.Forming, which earlier versions ignore.
+	Confirms bool `json:"confirms,omitempty"`
 	// Level is the version of the protocol that its groups understand.
 	Level int `json:"level,omitempty"`
 	// Place describes its resources, for placing streams.

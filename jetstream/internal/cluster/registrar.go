@@ -21,6 +21,7 @@ const ElectionTimeout = 2 * time.Second
 const (
 	AssignMethod   = "list"   // assignRequest
 	UnassignMethod = "strike" // unassignRequest
+	FormedMethod   = "formed" // formedRequest
 )
 
 // Registrar assigns and unassigns streams from any server. It sends each change to the meta leader, which
@@ -150,6 +151,9 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	}
 	q.Entry.Follows = nil
 	if q.Offered && q.Entry.Migrated == nil {
+		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.Deletes(q.Entry.ID) {
+			return api.ErrStreamNotFound // its server has not applied the deletion yet
+		}
 		if older, ok := r.Streams.Predecessors(q.Account, config, q.Entry.Created); ok {
 			return r.assignFound(q, older)
 		}
@@ -220,18 +224,22 @@ func (r *Registrar) changeError(err error) *api.Error {
 	return api.ErrClusterNotAvail
 }
 
-// Serve handles an AssignMethod or UnassignMethod request from another server.
+// Serve handles an AssignMethod, UnassignMethod or FormedMethod request from another server.
 func (r *Registrar) Serve(c *rpc.Request) *api.Error {
-	if c.Method == AssignMethod {
-		q := new(assignRequest)
-		if err := c.Decode(q); err != nil {
-			return err
-		}
-		return r.assignStream(q)
+	switch c.Method {
+	case AssignMethod:
+		return serveWith(c, r.assignStream)
+	case FormedMethod:
+		return serveWith(c, r.endForming)
 	}
-	q := new(unassignRequest)
+	return serveWith(c, r.unassignStream)
+}
+
+// serveWith decodes the body of a request and passes it to handle.
+func serveWith[Q any](c *rpc.Request, handle func(q *Q) *api.Error) *api.Error {
+	q := new(Q)
 	if err := c.Decode(q); err != nil {
 		return err
 	}
-	return r.unassignStream(q)
+	return handle(q)
 }

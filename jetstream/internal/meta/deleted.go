@@ -16,12 +16,14 @@ func remember(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRemembered, 0):]), name)
 }
 
-// inherit returns a copy of rec with the deletions of the record that it replaces, which may be nil.
+// inherit returns a copy of rec with the deletions of the record that it replaces, which may be nil. A stream
+// that has formed stays so, even if rec was derived from an earlier record.
 func (rec *Record) inherit(old *Record) *Record {
 	next := *rec
 	if next.Deletions = nil; old == nil {
 		return &next
 	}
+	next.Forming = rec.Forming && (old.Forming || old.ID != rec.ID)
 	next.Deletions = slices.DeleteFunc(slices.Clone(old.Deletions), func(id string) bool { return id == rec.ID })
 	if !old.Deleted.IsZero() && old.ID != rec.ID {
 		next.Deletions = remember(next.Deletions, old.ID)

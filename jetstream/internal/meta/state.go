@@ -46,6 +46,9 @@ type Record struct {
 	// BootstrapServer is the server that has the stream when the group is created: only it may bootstrap the
 	// group.
 	BootstrapServer string `json:"holder,omitempty"`
+	// Forming is set until the group of a new stream can outlive its bootstrap server. Nothing is acknowledged
+	// before, not even the create, so the stream may be deleted if that server is lost. Put never sets it again.
+	Forming bool `json:"forming,omitempty"`
 	// Migrated is the position of the nats-server replica from which the group was bootstrapped, nil for other
 	// streams.
 	Migrated *layout.Migrated `json:"former,omitempty"`

@@ -62,6 +62,9 @@ type Replica struct {
 	Leaderless bool
 	// PartnerRemoved is set if it is one of two voters, and the other is lost and removed from the cluster.
 	PartnerRemoved bool
+	// BootstrapLost is set if the stream is forming, this replica is empty and knows no other leader, and the
+	// group's first member is offline or has lost its disk.
+	BootstrapLost bool
 	// Alone and Difference are set on a leader: for how long it has been the only member, and the result of
 	// the function Difference.
 	Alone      time.Duration
@@ -82,6 +85,7 @@ const (
 	Drop                             // the replica of a group that was dissolved without it
 	Settle                           // serve or discard an unconfirmed stream
 	Unassign                         // a stream whose create was given up
+	Withdraw                         // a stream that is forming, unless it is confirmed first
 	ContinueAlone                    // as the only member of the group, which loses nothing
 	Create                           // an empty replica, for the group to add
 	Recreate                         // an unreplicated memory stream that has ended with its server
@@ -205,6 +209,8 @@ func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
 		return Step{Wait, "another stream of its name is open"}
 	case r.LeftOut || r.Group != want.Group:
 		return Step{Replace, "its group has continued without the replica"}
+	case want.Forming && r.BootstrapLost && have.MetaCurrent:
+		return Step{Withdraw, "the server that was creating it is lost"}
 	case !slices.Equal(r.Members, want.Members):
 		return Step{SetMembers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:

@@ -31,6 +31,8 @@ func TestNext(t *testing.T) {
 		replaces    = func(a *meta.Assignment) { a.Replaces = "old" }
 		dissolved   = func(a *meta.Assignment) { a.Dissolved = []string{"former"} }
 		migrated    = func(a *meta.Assignment) { a.Migrated = new(layout.Migrated) }
+		forming     = func(a *meta.Assignment) { a.Forming = true }
+		unformed    = &Replica{Group: "G", Members: all, BootstrapLost: true}
 		deleted     = &meta.Assignment{Record: &meta.Record{ID: "id", Members: all}}
 		r1, r3      = assign("", 1, here), assign("G", 3, all)
 		nothing     = Local{Account: true}
@@ -50,6 +52,8 @@ func TestNext(t *testing.T) {
 		{"left over from a create", r3, Local{Account: true, Unconfirmed: true}, Wait},
 		{"and there is a meta leader", nil, Local{Account: true, Unconfirmed: true, MetaCurrent: true}, Settle},
 		{"its create was given up", r1, Local{Account: true, Withdrawn: true}, Unassign},
+		{"its bootstrap server is lost", assign("G", 3, all, forming), Local{Account: true, MetaCurrent: true, ID: "id", Replica: unformed}, Withdraw},
+		{"and it may have formed since", assign("G", 3, all, forming), replica("id", *unformed), Done},
 		{"its partner was removed", r3, replica("id", Replica{Group: "G", Members: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
 		{"deleted, and written since", deleted, Local{Account: true, ID: "id", Outlived: true}, QuarantineDeleted},

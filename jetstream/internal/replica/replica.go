@@ -29,7 +29,7 @@ type Groups interface {
 	Notify(l raft.Listener)
 }
 
-// Options configure a Replica. All but HasSpace and IsFull are required.
+// Options configure a Replica. All but Confirm, HasSpace and IsFull are required.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
@@ -38,6 +38,9 @@ type Options struct {
 	Ask func(server string, q *catchup.Request, a *catchup.Response) error
 	// CanCompare reports whether the other servers support comparing replicas.
 	CanCompare func() bool
+	// Confirm records in the meta group that a new stream has formed, and reports whether it has. It may wait.
+	// It is nil if the stream is known to have formed.
+	Confirm func() bool
 	// Led is called when this server begins to lead the stream, on the stream's goroutine.
 	Led func()
 	// Ended is called when this server does not belong to the group any more. It must not wait for
@@ -93,6 +96,8 @@ type Replica struct {
 	stall    stall
 	survived bool // ContinueAlone was the first rescue of the group
 	left     bool // see Leave
+
+	confirming bool // Options.Confirm is running
 
 	lead uint64 // the term that the stream knows of; owned by its goroutine
 
@@ -439,7 +444,7 @@ func (rep *Replica) ServeHeld() {
 }
 
 func (rep *Replica) serveHeld() {
-	if !rep.held.Load() || rep.group == nil || rep.isIncomplete() {
+	if !rep.held.Load() || rep.group == nil || rep.isIncomplete() || !rep.confirm() {
 		return
 	}
 	rep.held.Store(false)
@@ -470,8 +475,42 @@ func (rep *Replica) isIncomplete() bool {
 			bootstrapped = x.ID == raft.BootstrapID
 		}
 	}
+	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.IsUnused()
+}
+
+// IsUnused reports whether the replica has never had a message.
+func (rep *Replica) IsUnused() bool {
 	c := rep.Stream.Config()
-	return voters == 1 && bootstrapped && c.Replicas > 1 && rep.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
+	return rep.Stream.Messages.State().LastSeq < max(c.FirstSeq, 1)
+}
+
+// HasGroup reports whether the replica has bootstrapped or joined its group.
+func (rep *Replica) HasGroup() (yes bool) {
+	_ = rep.opt.Groups.Call(func() { yes = rep.group != nil })
+	return yes
+}
+
+// confirm reports whether the stream is known to have formed. If not, it has that recorded once the group
+// can elect another leader, which a joint configuration with the bootstrap member cannot.
+func (rep *Replica) confirm() bool {
+	confirm := rep.opt.Confirm
+	if confirm == nil || !rep.IsUnused() {
+		return true
+	}
+	if rep.confirming || slices.ContainsFunc(rep.group.Members(), func(m raft.Member) bool { return m.Role&raft.Outgoing != 0 }) {
+		return false
+	}
+	rep.confirming = true
+	rep.Stream.Env.Broker.Go("stream has formed", func() {
+		ok := confirm()
+		rep.opt.Groups.Enqueue(func() {
+			if rep.confirming = false; ok {
+				rep.opt.Confirm = nil
+				rep.serveHeld()
+			}
+		})
+	})
+	return false
 }
 
 // Follow implements raft.StateMachine.

@@ -1,0 +1,220 @@
+package jetstream_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// The server that bootstraps a new stream's group is lost before another one has a replica. The create was not
+// acknowledged, so the stream is withdrawn, and the repeated create succeeds. [JC-30]
+func TestBootstrapServerOfANewStreamIsLost(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []string{"server", "disk"} {
+		t.Run(lost, func(t *testing.T) {
+			t.Parallel()
+			s := startCluster(t, 3, 0)
+			s.awaitMetaSize(3)
+			obstacle := func(i int) string { return filepath.Dir(s.streamDir(i, "S")) }
+			for _, i := range []int{1, 2} { // N1 is the first by name, and creates the stream
+				check(t, os.MkdirAll(filepath.Dir(obstacle(i)), 0o700))
+				check(t, os.WriteFile(obstacle(i), nil, 0o600))
+			}
+			check(t, s.conns[1].Publish(api.Prefix+"STREAM.CREATE.S", []byte(`{"name":"S","num_replicas":3}`)))
+			for _, i := range []int{1, 2} {
+				s.awaitLog(i, "its replica is missing")
+			}
+			s.stop(0)
+			if lost == "disk" {
+				s.dirs[0] = t.TempDir()
+				s.start(0)
+			}
+			for _, i := range []int{1, 2} {
+				check(t, os.Remove(obstacle(i)))
+			}
+			retry(t, "the stream is created", func(ctx context.Context) error {
+				_, err := s.clients[1].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: 3})
+				return err
+			})
+			must[*jetstream.PubAck](t)(s.clients[1].Publish(t.Context(), "S", nil))
+			if lost == "server" {
+				s.start(0)
+			}
+			s.awaitPeers("S", 3)
+			s.expectMessages("S", 1)
+			for i := range s.servers {
+				s.awaitHealth(i, "", http.StatusOK, "ok")
+			}
+			if found := must[[]string](t)(filepath.Glob(s.streamDir(0, "S") + ".*")); len(found) > 0 {
+				t.Errorf("left are %v", found)
+			}
+		})
+	}
+}
+
+// leadMeta makes a server the meta leader.
+func (c *cabled) leadMeta(server int) {
+	c.t.Helper()
+	name := fmt.Sprint("N", server+1)
+	sys := harness.Connect(c.t, c.servers[server], nats.UserInfo("sys", "sys"))
+	retry(c.t, name+" leads the meta group", func(ctx context.Context) error {
+		for _, srv := range c.servers[:coreOnly] {
+			var jsz struct {
+				Meta struct{ Leader string } `json:"meta_cluster"`
+			}
+			if harness.GetJSON(c.t, srv, "/jsz", &jsz); jsz.Meta.Leader != name {
+				_, err := sys.RequestWithContext(ctx, api.Prefix+"META.LEADER.STEPDOWN", fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name))
+				return errors.Join(fmt.Errorf("%q leads it", jsz.Meta.Leader), err)
+			}
+		}
+		return nil
+	})
+}
+
+// sendCreate sends the create of a stream S, and returns a function that waits for the response. It goes
+// through a server without JetStream, which does not repeat it.
+func (c *cabled) sendCreate(config jetstream.StreamConfig) func() *apiResponse {
+	c.t.Helper()
+	nc := c.connect(coreOnly).Conn()
+	responses := harness.Subscribe(c.t, nc, nats.NewInbox())
+	check(c.t, nc.PublishRequest(api.Prefix+"STREAM.CREATE.S", responses.Subject, must[[]byte](c.t)(json.Marshal(config))))
+	return func() *apiResponse {
+		c.t.Helper()
+		a := new(apiResponse)
+		check(c.t, json.Unmarshal(must[*nats.Msg](c.t)(responses.NextMsg(2*timeout)).Data, a))
+		return a
+	}
+}
+
+// A create is delayed on its way to the chosen server, and the client's next attempt is placed on another. Both
+// get the same stream. [JC-30]
+func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.leadMeta(outsider)
+	c.hold(0) // N1 is the first by name, and is chosen
+	config := jetstream.StreamConfig{Name: "S", Placement: onReplicas}
+	first := c.sendCreate(config)
+	var server string
+	retry(t, "the stream is created", func(ctx context.Context) error {
+		s, err := c.admin.CreateStream(ctx, config)
+		if err == nil {
+			server = s.CachedInfo().Cluster.Leader
+		}
+		return err
+	})
+	if server == "N1" {
+		t.Fatal("the first create was not delayed")
+	}
+	c.release()
+	if a := first(); a.Error != nil || a.Cluster.Leader != server {
+		t.Errorf("the first create gets %+v on %+v, want the stream on %s", a.Error, a.Cluster, server)
+	}
+}
+
+// The meta leader commits a new stream's assignment, and its response comes too late. The server has given the
+// stream up, and withdraws the assignment, so that the name is free. [JC-30]
+func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
+			t.Parallel()
+			c := startCabled(t, nil)
+			c.leadMeta(outsider)
+			for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
+				c.cables[[2]int{other, 0}].Hold(".ANSWER")
+			}
+			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Placement: onReplicas}
+			response := c.sendCreate(config)
+			awaitNames := func(want int) {
+				t.Helper()
+				retry(t, fmt.Sprint(want, " streams are assigned"), func(ctx context.Context) error {
+					var names struct{ Total int }
+					m, err := c.admin.Conn().RequestWithContext(ctx, api.Prefix+"STREAM.NAMES", nil)
+					if err != nil || json.Unmarshal(m.Data, &names) != nil || names.Total != want {
+						return errors.Join(fmt.Errorf("there are %d", names.Total), err)
+					}
+					return nil
+				})
+			}
+			awaitNames(1)
+			if a := response(); a.code() != 10008 {
+				t.Fatalf("the create gets %+v", a.Error)
+			}
+			c.release()
+			awaitNames(0)
+			retry(t, "the stream is created", func(ctx context.Context) error {
+				_, err := c.admin.CreateStream(ctx, config)
+				return err
+			})
+		})
+	}
+}
+
+// Of two restores of one stream the second is refused for the name, which clients take as a sign of their own
+// earlier attempt, and not for the limit that the first has reached. [J-121]
+func TestRestoreIsOvertakenAtTheLimit(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 2, 0)
+	for i, srv := range s.servers {
+		srv.Reload(t, strings.Replace(s.config(i), "max_file: 2MB,", "max_file: 2MB, max_streams: 1,", 1))
+	}
+	nc, js := s.client()
+	s.create(jetstream.StreamConfig{Name: "S"}, 1)
+	about, chunks := backup(t, nc, "S")
+	check(t, js.DeleteStream(t.Context(), "S"))
+	var to struct {
+		Subject string `json:"deliver_subject"`
+	}
+	request := must[[]byte](t)(json.Marshal(about))
+	check(t, json.Unmarshal(must[*nats.Msg](t)(nc.Request(api.Prefix+"STREAM.RESTORE.S", request, timeout)).Data, &to))
+	for _, chunk := range chunks {
+		must[*nats.Msg](t)(nc.Request(to.Subject, chunk, timeout))
+	}
+	// Other needs have the stream placed afresh, on the server without the restore.
+	s.create(jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage}, 0)
+	if m := must[*nats.Msg](t)(nc.Request(to.Subject, nil, timeout)); !strings.Contains(string(m.Data), "10130") {
+		t.Errorf("the restore ends with %s", m.Data)
+	}
+}
+
+// An update is in the meta group, and its leader fails before the stream's group commits it. A replica that
+// restarts keeps the group's configuration, or the replicas would differ. [J-12]
+func TestRestartKeepsTheCommittedConfiguration(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 2, 0)
+	config := jetstream.StreamConfig{Name: "S", Replicas: 2, Description: "committed"}
+	s.create(config, 1)
+	committed := must[[]byte](t)(json.Marshal(s.metaOf(0, "S")))
+	config.Description = "only assigned"
+	must[jetstream.Stream](t)(s.clients[0].UpdateStream(t.Context(), config))
+	for i := range s.servers {
+		harness.Until(t, "the replica has the update", func() bool { return s.metaOf(i, "S").Config.Description == config.Description })
+	}
+	for i := range s.servers {
+		s.stop(i)
+		check(t, metafile.Write(vfs.OS{}, s.streamDir(i, "S"), layout.StreamFile, committed))
+	}
+	clear(s.servers)
+	s.start(0)
+	s.start(1)
+	s.awaitPeers("S", 2)
+	if got := must[*jetstream.StreamInfo](t)(s.describe(s.clients[0], "S")).Config.Description; got != "committed" {
+		t.Errorf("the description is %q", got)
+	}
+}
