@@ -22,16 +22,23 @@ func (c *Conn) setCloseReason(reason protocol.CloseReason) bool {
 	return c.reason.CompareAndSwap(0, uint32(reason)+1)
 }
 
-// closeInline is Close for the read loop itself: it returns when the socket is
-// closed.
+// closeInline is Close for the read loop itself. It returns when the queued data is written, and leaves
+// the socket to teardown: a client that sees it close and reconnects at once must not find its old
+// connection counted against max_connections.
 func (c *Conn) closeInline(reason protocol.CloseReason) {
 	if c.setCloseReason(reason) {
-		c.flushAndClose(reason)
+		c.flushForClose(reason)
+		c.closedInline = true
 	}
 }
 
-// flushAndClose writes what is left to write and closes the socket.
 func (c *Conn) flushAndClose(reason protocol.CloseReason) {
+	c.flushForClose(reason)
+	c.closeSocket(reason)
+}
+
+// flushForClose ends the read loop, and writes or discards the queued data.
+func (c *Conn) flushForClose(reason protocol.CloseReason) {
 	c.ping.stop()
 	c.broker.routes.Delete(c)
 	nc := c.Transport()
@@ -48,7 +55,10 @@ func (c *Conn) flushAndClose(reason protocol.CloseReason) {
 		o.mu.Unlock()
 	}
 	c.countUnsent(reason)
-	if err := closeTransport(nc, reason); err != nil {
+}
+
+func (c *Conn) closeSocket(reason protocol.CloseReason) {
+	if err := closeTransport(c.Transport(), reason); err != nil {
 		c.broker.log.Debugf("%s - Close: %v", c, err)
 	}
 }
@@ -105,6 +115,9 @@ func (c *Conn) teardown() {
 	}
 	c.broker.conns.Delete(c.id)
 	c.broker.openConns[c.Kind()].Add(-1)
+	if c.closedInline {
+		c.closeSocket(reason)
+	}
 	c.broker.log.Debugf("%s - %s connection closed: %s", c, c.Kind(), reason)
 	if e := c.broker.events; e != nil {
 		e.Closed(c, reason)

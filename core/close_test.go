@@ -164,3 +164,15 @@ func TestCloseAll(t *testing.T) {
 		}
 	}
 }
+
+// A client that has closed its side sees the end only when the connection is no longer counted.
+func TestSocketClosesAfterTheConnectionIsUncounted(t *testing.T) {
+	b := newBench(t)
+	m := b.join(KindClient, "")
+	counted := -1
+	m.sock.onClose = func() { counted = m.broker.ConnCount(KindClient) }
+	m.Serve() // the socket says EOF
+	if counted != 0 {
+		t.Errorf("%d connections are counted when the socket closes, want 0", counted)
+	}
+}

@@ -33,7 +33,8 @@ type Conn struct {
 	try netx.TryWriter // nil where only blocking writes are possible
 
 	// Owned by the read loop.
-	publisher Publisher
+	publisher    Publisher
+	closedInline bool // teardown has to close the socket
 
 	// Read anywhere.
 	kind            atomic.Uint32 // a Kind; see BecomeSpoke

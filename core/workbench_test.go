@@ -210,6 +210,8 @@ func (p *fakePeer) Closed(r protocol.CloseReason) {
 // fakeSocket is a socket in memory. It takes everything, or, held, nothing
 // until it is released, closed or its deadline passes.
 type fakeSocket struct {
+	onClose func() // optional; set before the socket is used
+
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced with each change
 	written  []byte
@@ -284,9 +286,16 @@ func (s *fakeSocket) Write(b []byte) (n int, err error) {
 }
 
 func (s *fakeSocket) Read([]byte) (int, error) { return 0, io.EOF }
-func (s *fakeSocket) Close() error             { s.change(func() { s.closed = true }); return nil }
-func (s *fakeSocket) LocalAddr() net.Addr      { return nil }
-func (s *fakeSocket) RemoteAddr() net.Addr     { return nil }
+func (s *fakeSocket) Close() error {
+	if s.onClose != nil {
+		s.onClose()
+	}
+	s.change(func() { s.closed = true })
+	return nil
+}
+
+func (s *fakeSocket) LocalAddr() net.Addr  { return nil }
+func (s *fakeSocket) RemoteAddr() net.Addr { return nil }
 
 func (s *fakeSocket) SetDeadline(time.Time) error     { return nil }
 func (s *fakeSocket) SetReadDeadline(time.Time) error { return nil }
