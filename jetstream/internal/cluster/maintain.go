@@ -54,7 +54,9 @@ func (node *Node) findMeta(others []*Peer) {
 	name := metaPrefix + strconv.FormatUint(rand.Uint64(), 36)
 	sm, err := node.openMeta(name)
 	if err == nil {
-		node.group, err = node.driver.host.Bootstrap(name, sm)
+		if node.group, err = node.driver.host.Bootstrap(name, sm); node.group == nil {
+			err = errors.Join(err, sm.Close())
+		}
 	}
 	if err != nil {
 		node.opt.Log.Errorf("JetStream cluster: bootstrap the meta group: %v", err)

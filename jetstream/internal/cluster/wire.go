@@ -62,7 +62,8 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 	if len(b) < 2 || b[0] != messageVersion || b[1] == 0 || len(b) < messageHead+int(b[1]) {
 		return h, nil, errMessage
 	}
-	h.server, b = string(b[2:2+b[1]]), b[2+b[1]:]
+	nameEnd := 2 + int(b[1])
+	h.server, b = string(b[2:nameEnd]), b[nameEnd:]
 	for i, x := range []*uint64{&h.run, &h.sent, &h.theirRun, &h.taken} {
 		*x = binary.LittleEndian.Uint64(b[8*i:])
 	}
