@@ -206,12 +206,19 @@ func (w *world) checkDirect(srv *server, s *stream) error {
 const outlivedText = "' was deleted while this server was away, and has stored messages since"
 
 // checkFiles expects a directory only for the replicas that a server has. One that was quarantined may stay as long as
-// its stream exists, or if the log says that it has messages from after the deletion.
+// its stream exists, or if the log says that it has messages from after the deletion. A directory has a number after
+// its stream's name if that was in use, as by an abandoned restore.
 func (w *world) checkFiles(srv *server) error {
 	root := filepath.Join(srv.storeDir(), "jetstream")
+	seen := map[string]bool{} // the streams with a directory that is not quarantined
 	for _, path := range must[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
 		id, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		name, _, aside := strings.Cut(name, ".aside-")
+		name, _, _ = strings.Cut(name, ".")
+		if !aside && seen[id+"/"+name] {
+			return fmt.Errorf("%s is a second directory of its stream", strings.TrimPrefix(path, root))
+		}
+		seen[id+"/"+name] = seen[id+"/"+name] || !aside
 		if aside && strings.Contains(string(must[[]byte](w.t)(os.ReadFile(srv.logFile()))), "> "+name+outlivedText) {
 			continue
 		}
