@@ -139,6 +139,7 @@ func (p *pass) observe(k meta.Key, want *meta.Assignment) *reconcile.Local {
 		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
 	}
 	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isPartnerRemoved(rep)
+	have.Replica.Unjoined = rep.Leadership().Leader == "" && rep.IsUnused() && !rep.HasGroup() && rep.Failed() == nil
 	have.Replica.BootstrapLost = p.isBootstrapLost(rep, want)
 	if have.Replica.Leads && want.IsLive() {
 		others := rep.Progress()
@@ -196,6 +197,9 @@ func (acc *account) take(action reconcile.Action, k meta.Key, want *meta.Assignm
 		return acc.removeStream(s)
 	case reconcile.Drop:
 		return acc.dropReplica(s)
+	case reconcile.Discard: // the journal keeps its record of a former member, which the group may still have
+		_ = acc.closeStream(s) // its files are removed anyway
+		return acc.discardStream(s)
 	case reconcile.Settle:
 		return acc.settleUnconfirmed(k, want)
 	case reconcile.Unassign:

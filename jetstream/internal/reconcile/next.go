@@ -58,6 +58,8 @@ type Replica struct {
 	LeftOut bool     // the group has continued without it, so its data may differ
 	Failed  bool     // and is due to be reopened
 	Leads   bool
+	// Unjoined is set if it is empty, and its group has not added it.
+	Unjoined bool
 	// Leaderless is set if it has known no leader for longer than an election takes.
 	Leaderless bool
 	// PartnerRemoved is set if it is one of two voters, and the other is lost and removed from the cluster.
@@ -83,6 +85,7 @@ const (
 	DeleteFiles                      // of a stream that is not open
 	DeleteRemains                    // see Local.Remains
 	Drop                             // the replica of a group that was dissolved without it
+	Discard                          // an unjoined replica
 	Settle                           // serve or discard an unconfirmed stream
 	Unassign                         // a stream whose create was given up
 	Withdraw                         // a stream that is forming, unless it is confirmed first
@@ -215,6 +218,8 @@ func nextForReplica(want *meta.Assignment, have *Local, assigned bool) Step {
 		return Step{SetMembers, "its group has not been told of the assignment"}
 	case assigned && r.PartnerRemoved:
 		return Step{ContinueAlone, "the server of its other replica was removed"}
+	case !assigned && r.Unjoined && have.MetaCurrent: // no group will remove it
+		return Step{Discard, "its replica was assigned elsewhere before it joined the group"}
 	case !assigned && !r.Leads:
 		return Step{Wait, "its replica is assigned elsewhere, and stays until the group has removed it"}
 	}

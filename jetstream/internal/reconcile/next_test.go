@@ -105,6 +105,8 @@ func TestNext(t *testing.T) {
 		{"new members", r3, replica("id", Replica{Group: "G", Members: others}), SetMembers},
 		{"failed", r3, replica("id", Replica{Group: "G", Members: all, Failed: true}), Reopen},
 		{"leaving, still a member", assign("G", 3, others), replica("id", Replica{Group: "G", Members: others}), Wait},
+		{"leaving, never joined", assign("G", 3, others), Local{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: others, Unjoined: true}}, Discard},
+		{"joining", r3, Local{Account: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", Members: all, Unjoined: true}}, Done},
 		{"leaving, removed", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true}), Delete},
 		{"removed and assigned again", r3, replica("id", Replica{Group: "G", Members: all, Removed: true}), Done},
 		{"left out is kept", assign("G", 3, others), replica("id", Replica{Group: "G", Removed: true, LeftOut: true}), Replace},

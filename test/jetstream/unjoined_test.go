@@ -1,0 +1,40 @@
+package jetstream_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// A replica that is taken back before its group has added it is removed. [JC-39]
+func TestReplicaThatNeverJoinedIsRemoved(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	config := must[jetstream.Stream](t)(c.admin.Stream(t.Context(), "KV_B")).CachedInfo().Config
+	config.Placement = nil
+	must[jetstream.Stream](t)(c.admin.UpdateStream(t.Context(), config))
+	leader, follower, other := c.roles("KV_B")
+	c.leadMeta(follower)
+	nc := c.connect(leader).Conn()
+	expect := func(subject, body string, has bool) {
+		t.Helper()
+		response := must[*nats.Msg](t)(nc.Request("$JS.API."+subject, []byte(body), timeout)).Data
+		if strings.Contains(string(response), `"error"`) {
+			t.Fatalf("%s: %s", subject, response)
+		}
+		harness.Within(t, timeout, "the fourth server follows "+subject, func() bool {
+			_, page := harness.Get(t, c.servers[outsider], "/jsz?streams=1")
+			return strings.Contains(string(page), `"KV_B"`) == has
+		})
+	}
+
+	c.hold(leader, outsider)
+	expect("STREAM.PEER.REMOVE.KV_B", fmt.Sprintf(`{"peer":"N%d"}`, other+1), true)
+	expect("STREAM.CANCEL_MOVE.KV_B", "", false)
+}
