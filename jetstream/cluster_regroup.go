@@ -103,5 +103,7 @@ func (acc *account) completeReplicas(rep *replica.Replica, a *meta.Assignment) {
 	}
 	if err := ce.registrar.Assign(acc.name, &entry, a.StreamConfig, false); err != nil {
 		acc.engine.log.Debugf("JetStream stream %s: %v", rep.Stream.Name, err)
+		return
 	}
+	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: rep.Stream.Name}, a) // the next change builds on it
 }

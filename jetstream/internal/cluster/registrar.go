@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -75,7 +76,8 @@ func (r *Registrar) Leader() (string, bool) {
 	return st.Leader, st.Leader != "" && st.Usable
 }
 
-// Assign stores a stream's record, with the configuration c, in the meta group.
+// Assign stores a stream's record, with the configuration c, in the meta group. The change of an assignment must
+// have the Revision that it is derived from, and fails if that is not the latest.
 func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConfig, offered bool) *api.Error {
 	text, err := json.Marshal(c)
 	if err != nil {
@@ -83,17 +85,14 @@ func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConf
 	}
 	entry.Config = text
 	q := &assignRequest{account, c.Name, *entry, offered}
-	refused := r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(q) })
-	if refused != nil && refused.ErrCode == errOvertaken.ErrCode {
-		return api.ErrClusterNotAvail // a client that still waits may try again
-	}
-	return refused
+	return r.callLeader(AssignMethod, q, func() *api.Error { return r.assignStream(new(*q)) }) // which changes it
 }
 
-// errOvertaken refuses a create that was placed before the last deletion of its name. It may have waited in a
-// frozen server while a repetition created the stream, and must not bring that back. Unlike ErrClusterNotAvail
-// it is not retried.
-var errOvertaken = api.ErrStreamCreate.With(errors.New("the stream was created and deleted meanwhile"))
+// errOutdated refuses a change that another one has overtaken: its server was frozen or cut off, and still acts
+// on what it knew before. Clients get ErrClusterNotAvail, but unlike that it is not retried here. [JC-24]
+var errOutdated = &api.Error{
+	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the stream has changed meanwhile",
+}
 
 // Unassign marks a stream as deleted in the meta group, and returns when this server has applied that too.
 // reply is the reply subject of the API request that deletes it, "" for none.
@@ -114,6 +113,9 @@ func (r *Registrar) callLeader(method string, q any, here func() *api.Error) *ap
 			err = here()
 		} else if known {
 			err = r.callServer(leader, method, q)
+		}
+		if err != nil && *err == *errOutdated {
+			return api.ErrClusterNotAvail
 		}
 		// During a change of leader neither server accepts changes, so retry. That is safe: the requests are
 		// idempotent.
@@ -147,7 +149,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	r.changes.Lock()
 	defer r.changes.Unlock()
 	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Entry.Follows != nil && *q.Entry.Follows != old.ID {
-		return errOvertaken
+		return errOutdated // a repetition may have created the stream, and the client deleted it
 	}
 	q.Entry.Follows = nil
 	if q.Offered && q.Entry.Migrated == nil {
@@ -161,6 +163,9 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	if a := r.Streams.Live(q.Account, q.Stream); a != nil {
 		if a.ID != q.Entry.ID || q.Offered && (!slices.Equal(a.Members, q.Entry.Members) || q.Entry.Migrated != nil && a.BootstrapServer != q.Entry.BootstrapServer) {
 			return api.ErrStreamNameExist
+		}
+		if !q.Offered && q.Entry.Revision != a.Revision {
+			return r.checkRepeated(&q.Entry, a.Record)
 		}
 		q.Entry.Revision, q.Entry.Found = a.Revision+1, a.Found
 	} else if r.Blocks(meta.Key{Account: q.Account, Stream: q.Stream}, q.Entry.ID) {
@@ -177,6 +182,19 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.changeError(r.Node.Change(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Entry) }))
+}
+
+// checkRepeated returns an error for a change that is not derived from the current record, unless that is its own
+// result: a request is repeated if its response is lost.
+func (r *Registrar) checkRepeated(change, current *meta.Record) *api.Error {
+	switch {
+	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is the one that is behind
+		return api.ErrClusterNotAvail
+	case change.Revision+1 == current.Revision && change.Group == current.Group &&
+		slices.Equal(change.Members, current.Members) && bytes.Equal(change.Config, current.Config):
+		return nil
+	}
+	return errOutdated
 }
 
 // assignFound assigns a stream that a server has on disk, in place of older ones that conflict with it.
@@ -206,7 +224,12 @@ func (r *Registrar) assignFound(q *assignRequest, older []*meta.Assignment) *api
 func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	r.changes.Lock()
 	defer r.changes.Unlock()
-	if a := r.Streams.Live(q.Account, q.Stream); a == nil || a.ID != q.ID {
+	switch a := r.Streams.Live(q.Account, q.Stream); {
+	case !r.Node.State().Leads:
+		return api.ErrClusterNotAvail
+	case a != nil && a.Deletes(q.ID) && q.Reply != "": // the client may mean the successor, which stays
+		return errOutdated
+	case a == nil || a.ID != q.ID:
 		return nil
 	}
 	r.Dedupe.Admit(q.Reply, q.Stream, false) // the API request may reach this server only now, and would get "not found"

@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// reassignInterval is how often the meta leader looks for assignments to removed or renamed servers,
+// reassignInterval is how often the meta leader looks for assignments to removed, renamed or unknown servers,
 // which a server with an outdated view may have made.
 const reassignInterval = 10 * time.Second
 
@@ -64,8 +64,8 @@ func (r *Registrar) await(done func(st *State) bool) {
 	}
 }
 
-// Maintain moves assignments off removed and renamed servers, if this server leads the meta group. So a
-// new leader finishes what the last one has begun. One goroutine calls it, each second.
+// Maintain moves assignments off removed, renamed and unknown servers, if this server leads the meta group.
+// So a new leader finishes what the last one has begun. One goroutine calls it, each second.
 func (r *Registrar) Maintain() {
 	st := r.Node.State()
 	if !st.Leads {
@@ -76,16 +76,11 @@ func (r *Registrar) Maintain() {
 		return
 	}
 	r.reassignedFor, r.reassignedAt = st.Memberships, time.Now()
-	for _, m := range st.Memberships {
-		if m.Removed || m.RenamedTo != "" {
-			r.reassignAll()
-			return
-		}
-	}
+	r.reassignAll()
 }
 
-// reassignAll changes the assignments that name a removed or renamed server. It stops when this server
-// loses the leadership.
+// reassignAll changes the assignments that name a removed, renamed or unknown server. It stops when this
+// server loses the leadership.
 func (r *Registrar) reassignAll() {
 	r.changes.Lock()
 	defer r.changes.Unlock()
@@ -115,6 +110,9 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 			r.Log.Warnf("JetStream stream '%s > %s' has one replica fewer until another server can have it", k.Account, k.Stream)
 		}
 	}
+	if a.Group != "" && a.Found.IsZero() && a.Migrated == nil { // others are older than this meta group
+		entry.Members = r.replaceUnknown(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig})
+	}
 	if slices.Equal(entry.Members, a.Members) && entry.BootstrapServer == a.BootstrapServer {
 		return nil
 	}
@@ -123,6 +121,22 @@ func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Re
 	}
 	entry.Revision++
 	return &entry
+}
+
+// replaceUnknown returns the members of an assignment with other servers in place of those that have left before
+// they joined the meta group, if there are others. Such a server has no replica. It cannot be removed, and it is
+// not recognized under a new name.
+func (r *Registrar) replaceUnknown(st *State, a *meta.Assignment) []string {
+	isUnknown := func(server string) bool {
+		_, recorded := st.Memberships[server]
+		return !recorded && !slices.Contains(st.Members, server) && !st.IsPresent(server) && server != a.BootstrapServer
+	}
+	if slices.ContainsFunc(a.Members, isUnknown) {
+		if servers, err := r.Placer.PlaceWithout(st, a, isUnknown); err == nil {
+			return servers
+		}
+	}
+	return a.Members
 }
 
 // DeleteAll unassigns the streams of an account, and returns how many there were. The servers that have them

@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"encoding/json"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
 // Of the confirmation and the withdrawal of a forming stream only the first takes effect.
@@ -48,6 +51,81 @@ func TestFormingEndsOnce(t *testing.T) {
 		put("2")
 		expect("withdraw after an outdated change", r.Withdraw(k, "2"), nil, "2")
 	})
+}
+
+// A server that was frozen changes nothing on the strength of what it knew before. [JC-24]
+func TestOutdatedChangesAreRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 1)
+		n.start("A")
+		defer n.stop("A")
+		time.Sleep(10 * time.Second)
+		r := &Registrar{
+			Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.Dedupe), Log: n.logs["A"],
+			Blocks: func(meta.Key, string) bool { return false }, Admit: func(string, *api.StreamConfig) *api.Error { return nil },
+		}
+		n.check(r.Node.driver.call(func() { r.Node.opt.Committed = r.Streams.Note }))
+		config := new(api.StreamConfig)
+		n.check(json.Unmarshal([]byte(`{"name":"S","storage":"file","retention":"limits","discard":"old","compression":"none"}`), config))
+		assign := func(id string, revision uint64, server string) *api.Error {
+			rec := &meta.Record{ID: id, Revision: revision, Members: []string{server}, Created: time.Now()}
+			return r.Assign("APP", rec, config, false)
+		}
+		expect := func(what string, got, want *api.Error, server string) {
+			t.Helper()
+			if a := r.Streams.Live("APP", "S"); got != want || a == nil || a.Members[0] != server {
+				t.Fatalf("%s: error %v and assignment %+v, want %v and server %s", what, got, a, want, server)
+			}
+		}
+		expect("create", assign("1", 0, "A"), nil, "A")
+		expect("move", assign("1", 0, "B"), nil, "B")
+		expect("the same request again", assign("1", 0, "B"), nil, "B")
+		expect("a move from the former assignment", assign("1", 0, "C"), api.ErrClusterNotAvail, "B")
+		expect("a move from the present one", assign("1", 1, "C"), nil, "C")
+
+		for range 2 {
+			if err := r.Unassign("APP", "S", "1", "inbox"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		expect("create again", assign("2", 0, "A"), nil, "A")
+		expect("a client's delete reaches the predecessor", r.Unassign("APP", "S", "1", "other"), api.ErrClusterNotAvail, "A")
+		expect("a server gives up the predecessor", r.Unassign("APP", "S", "1", ""), nil, "A")
+	})
+}
+
+// A server that gets a replica and leaves before it has joined the meta group is replaced. [JC-37]
+func TestUnknownServerIsReplaced(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		members []string // of the meta group
+		present []string
+		found   time.Time
+		want    []string // nil for no change
+	}{
+		{name: "it never joined", members: []string{"A", "C"}, present: []string{"A", "C"}, want: []string{"A", "C"}},
+		{name: "no other server", members: []string{"A"}, present: []string{"A"}},
+		{name: "it is joining", members: []string{"A", "C"}, present: []string{"A", "B", "C"}},
+		{name: "it is offline", members: []string{"A", "B", "C"}, present: []string{"A", "C"}},
+		{name: "it was in a former meta group", members: []string{"A", "C"}, present: []string{"A", "C"}, found: time.Now()},
+	} {
+		st := &State{Members: c.members}
+		for _, server := range c.present {
+			st.Present = append(st.Present, Peer{Server: server, Place: Place{File: 1 << 30}})
+		}
+		a := &meta.Assignment{
+			Record:       &meta.Record{Group: "G", Members: []string{"A", "B"}, BootstrapServer: "A", Found: c.found},
+			StreamConfig: &api.StreamConfig{Replicas: 2, Storage: api.FileStorage},
+		}
+		var got []string
+		if next := (&Registrar{Placer: new(Placer)}).reassign(st, meta.Key{}, a); next != nil {
+			got = next.Members
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: it is reassigned to %q, want %q", c.name, got, c.want)
+		}
+	}
 }
 
 // A server that has not applied a deletion yet cannot bring the stream back by offering it.
