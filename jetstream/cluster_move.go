@@ -23,6 +23,9 @@ import (
 func (acc *account) assignMoved(s *stream.Stream, next *api.StreamConfig) *api.Error {
 	a := acc.assignment(s.Name)
 	if !a.IsLive() {
+		if moved, scaled := comparePlacement(s.Config(), next); acc.engine.clustered() && (moved || scaled) {
+			return api.ErrClusterNotAvail // the stream would be assigned as it is, and stay so
+		}
 		return acc.assign(s, next)
 	}
 	servers, err := acc.relocate(s, a, next)
@@ -77,8 +80,7 @@ func (acc *account) assignTo(s *stream.Stream, a *meta.Assignment, c *api.Stream
 
 // relocate returns the servers that should have a stream with its next configuration. [JC-39]
 func (acc *account) relocate(s *stream.Stream, a *meta.Assignment, next *api.StreamConfig) ([]string, *api.Error) {
-	old := s.Config()
-	moved, scaled := !reflect.DeepEqual(old.Placement, next.Placement), next.Replicas != old.Replicas
+	moved, scaled := comparePlacement(s.Config(), next)
 	switch {
 	case !moved && !scaled:
 		return a.Members, nil
@@ -89,6 +91,11 @@ func (acc *account) relocate(s *stream.Stream, a *meta.Assignment, next *api.Str
 	}
 	ce := acc.engine.cluster.Load()
 	return ce.placer.PlaceUpdated(ce.node.State(), a, next, acc.engine.opts.ServerName)
+}
+
+// comparePlacement reports whether an update changes a stream's placement, and its number of replicas.
+func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
+	return !reflect.DeepEqual(old.Placement, next.Placement), next.Replicas != old.Replicas
 }
 
 // isMoving reports whether a stream's replicas do not match its assignment yet.

@@ -71,7 +71,7 @@ func (acc *account) recoverDir(dir string) error {
 	what := layout.Inspect(acc.engine.opts.FS, dir)
 	deleted := strings.HasPrefix(path.Base(dir), layout.DeletedPrefix)
 	switch {
-	case what == layout.HoldsNothing:
+	case what == layout.HoldsNothing && !acc.hasLeft(path.Base(dir)):
 		return nil
 	case what == layout.HoldsOthers && slices.Contains(layout.NATSDirs, path.Base(dir)):
 		acc.noteForeign(dir, "has the files of a nats-server")
@@ -79,13 +79,20 @@ func (acc *account) recoverDir(dir string) error {
 	case what == layout.HoldsOthers:
 		acc.noteForeign(dir, "is not a stream of midge's")
 		return nil
-	case what == layout.HoldsRemains || deleted:
+	case what == layout.HoldsRemains || what == layout.HoldsNothing || deleted:
 		if err := acc.clearDir(dir); err != nil {
 			acc.engine.log.Warnf("JetStream clear %s: %v", dir, err)
 		}
 		return nil
 	}
 	return acc.recoverStream(dir)
+}
+
+// hasLeft reports whether a stream is known to be deleted, or to be on other servers only. An empty directory
+// of its name is then the end of a removal that a crash has interrupted. change is held.
+func (acc *account) hasLeft(name string) bool {
+	a := acc.assignment(name)
+	return !acc.restoring[name] && (a.IsDeleted() || a.IsLive() && !slices.Contains(a.Members, acc.engine.opts.ServerName))
 }
 
 // reopenStream is recoverStream on a server that already serves: the stream's mirror or sources resume

@@ -1,0 +1,54 @@
+package jetstream
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// startMetaLeader starts a cluster of one server, in a synctest bubble.
+func startMetaLeader(t *testing.T, disk vfs.FS) *bench {
+	b := startBench(t, disk, func(o *Options) { o.ClusterSize = 1 })
+	time.Sleep(leaderTimeout)
+	return b
+}
+
+// A server that is rejoining the meta group has no assignments, so it cannot give a stream other replicas.
+func TestScalingNeedsTheAssignment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startMetaLeader(t, vfs.NewMem())
+		must(t, b.createStream(streamConfig{"name": "S"}))
+		b.engine.cluster.Load().assignments.Clear()
+		for _, update := range []streamConfig{
+			{"name": "S", "num_replicas": 3},
+			{"name": "S", "placement": map[string]any{"cluster": "other"}},
+		} {
+			if err := b.call("STREAM.UPDATE.S", update, nil); !errors.Is(err, api.ErrClusterNotAvail) {
+				t.Errorf("the update to %v gets %v", update, err)
+			}
+		}
+	})
+}
+
+// A crash may interrupt a deletion just before its directory is removed. Other empty directories stay. [J-73]
+func TestEmptyDirectoryOfDeletedStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dir = "data/jetstream/APP/"
+		disk := vfs.NewMem()
+		b := startMetaLeader(t, disk)
+		must(t, b.createStream(streamConfig{"name": "S"}))
+		must(t, b.call("STREAM.DELETE.S", nil, nil))
+		b.stop()
+		must(t, disk.MkdirAll(dir+"S"))
+		must(t, disk.MkdirAll(dir+"OTHER"))
+
+		startMetaLeader(t, disk)
+		if names, err := disk.List(dir); len(names) != 1 || names[0] != "OTHER" {
+			t.Errorf("the account's directory has %q (%v)", names, err)
+		}
+	})
+}
