@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -290,6 +291,8 @@ func (o *Options) checkStreams() error {
 	case o.Cluster.Port == 0:
 	case o.ServerName == "":
 		return errors.New("jetstream cluster requires `server_name` to be set")
+	case len(o.ServerName) > math.MaxUint8: // Raft messages store its length in a byte
+		return errors.New("jetstream cluster requires a `server_name` of at most 255 bytes")
 	case o.Cluster.Name == "" && o.Gateway.Name == "":
 		return errors.New("jetstream cluster requires `cluster.name` to be set")
 	}

@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -40,6 +41,8 @@ func TestStartChecks(t *testing.T) {
 		{"leafnodes {port: 1}\ngateway {name: a, port: 1}\nsystem_account: S\naccounts: [S]", ""},
 		{"jetstream {domain: a.b}", "invalid domain name: may not contain ., * or >"}, {`jetstream {domain: "a b"}`, `invalid domain name: derived "$JS.a b.API.>" is not a valid subject`},
 		{"jetstream: true\ncluster {port: 1}", "jetstream cluster requires `server_name` to be set"},
+		{"jetstream: true\ncluster {name: c, port: 1}\nserver_name: " + strings.Repeat("n", 255), ""},
+		{"jetstream: true\ncluster {name: c, port: 1}\nserver_name: " + strings.Repeat("n", 256), "jetstream cluster requires a `server_name` of at most 255 bytes"},
 		{"server_name: a\njetstream: true\ncluster {port: 1}", "jetstream cluster requires `cluster.name` to be set"},
 		{"websocket {port: -1}", "websocket requires TLS configuration"}, {"websocket {port: -1, no_tls: true}", ""},
 		{"websocket {port: -1, no_tls: true, jwt_cookie: c}", `trusted operators or trusted keys configuration is required for JWT authentication via cookie "c"`},
