@@ -54,7 +54,7 @@ func ParseCounterPayload(payload []byte) (*big.Int, bool) {
 // total, or nil if text is malformed.
 func UpdateCounterSource(text, stream, subject string, total *big.Int) (next string, grown *big.Int) {
 	sources := make(map[string]map[string]string)
-	if text != "" && json.Unmarshal([]byte(text), &sources) != nil {
+	if text != "" && (json.Unmarshal([]byte(text), &sources) != nil || sources == nil) {
 		return "", nil
 	}
 	if sources[stream] == nil {

@@ -1,0 +1,15 @@
+package headers
+
+import (
+	"math/big"
+	"testing"
+)
+
+// A restored or migrated counter can have any text in its header.
+func TestMalformedCounterSources(t *testing.T) {
+	for _, text := range []string{"null", "[]", "{", `{"S":1}`} {
+		if next, grown := UpdateCounterSource(text, "S", "a", big.NewInt(1)); next != "" || grown != nil {
+			t.Errorf("%s: got %q and %v, want nothing", text, next, grown)
+		}
+	}
+}
