@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -61,7 +62,7 @@ This needs a user of the system account.`,
 		RunE: func(_ *cobra.Command, args []string) error { return p.rescue(f, args) },
 	}
 	f.connect.register(c.Flags(), p.getenv)
-	c.Flags().StringVar(&f.account, "account", "", "`name` of the streams' account (default all accounts)")
+	c.Flags().StringVar(&f.account, "account", "", "`name` or public key of the streams' account (default all accounts)")
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "only show what would be done")
 	c.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Second, "for connecting, and for each response")
@@ -101,6 +102,11 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 	if err != nil {
 		return err
 	}
+	if f.account != "" && !slices.ContainsFunc(groups, func(g *stuckGroup) bool { return g.account == f.account }) {
+		if f.account, err = f.resolveAccount(nc); err != nil {
+			return err
+		}
+	}
 	stuck, err := f.choose(groups, streams)
 	if err != nil {
 		return err
@@ -110,6 +116,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 			return remedy.With(fmt.Errorf("%s without a leader, but their servers were there a moment ago", count(n, "group")), "try again in five seconds")
 		}
 		fmt.Fprintln(p.stdout, "Nothing needs to be rescued: everything has a leader.")
+		fmt.Fprintln(p.stdout, "Streams whose servers are all offline cannot be rescued, and are not checked.")
 		return nil
 	}
 	p.printStuck(stuck)
@@ -158,6 +165,46 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 		return nil
 	})
 	return slices.Collect(maps.Values(groups)), err
+}
+
+// resolveAccount returns the public key of the account whose JWT has the name in --account. Groups are listed
+// under that key.
+func (f *rescueFlags) resolveAccount(nc *nats.Conn) (string, error) {
+	var accounts []*api.AccountDetail
+	q := fmt.Appendf(nil, `{"accounts":true,"limit":%d}`, math.MaxInt32)
+	err := gather(nc, "$SYS.REQ.SERVER.PING.JSZ", q, f.timeout, f.wait, func(data []byte) error {
+		var a struct {
+			Data api.Jsz `json:"data"`
+		}
+		if err := json.Unmarshal(data, &a); err != nil {
+			return fmt.Errorf("response from a server: %w", err)
+		}
+		accounts = append(accounts, a.Data.Details...)
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return findAccount(accounts, f.account)
+}
+
+// findAccount returns the ID of the only account that has the given name or ID.
+func findAccount(accounts []*api.AccountDetail, name string) (string, error) {
+	var ids []string
+	for _, acc := range accounts {
+		if (acc.Name == name || acc.ID == name) && !slices.Contains(ids, acc.ID) {
+			ids = append(ids, acc.ID)
+		}
+	}
+	switch len(ids) {
+	case 0:
+		return "", remedy.With(fmt.Errorf("no server that responds has JetStream for an account %q", name),
+			"midge js rescue --dry-run, without --account, shows all streams that wait, with their accounts")
+	case 1:
+		return ids[0], nil
+	}
+	slices.Sort(ids)
+	return "", remedy.With(fmt.Errorf("%s have the name %q", count(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
 }
 
 // choose returns the selected groups that cannot continue on their own. It returns an error if a
@@ -245,14 +292,23 @@ func (p *program) printStuck(stuck []*stuckGroup) {
 		for _, c := range g.left[1:] {
 			fmt.Fprintf(p.stdout, "; %s has %d", c.server, c.LastIndex)
 		}
-		fmt.Fprintf(p.stdout, "; missing are %s, last heard %s ago\n", strings.Join(g.missing, " and "), g.since.Round(time.Second))
+		fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago\n", joinWithVerb(g.missing), g.since.Round(time.Second))
 	}
 	slices.Sort(missing)
 	missing = slices.Compact(missing)
 	fmt.Fprintf(p.stdout, `
 Messages that only %[1]s had will be lost.
-Do this only if %[1]s are lost for good, or stopped.
-`, strings.Join(missing, " and "))
+Streams with no replica on another server are not listed, and stay offline. To give one up, delete it afterwards.
+Do this only if %[2]s lost for good, or stopped.
+`, strings.Join(missing, " and "), joinWithVerb(missing))
+}
+
+// joinWithVerb returns "n1 is" or "n1 and n2 are".
+func joinWithVerb(servers []string) string {
+	if len(servers) == 1 {
+		return servers[0] + " is"
+	}
+	return strings.Join(servers, " and ") + " are"
 }
 
 // confirm asks the operator for confirmation, unless yes is set.

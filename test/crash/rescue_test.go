@@ -129,7 +129,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		out, ok := x.rescue("", "--dry-run")
 		return ok && strings.Count(out, ": N1 continues from entry ") == 3
 	})
-	x.expect(false, "no\n", nil, []string{"the meta group: N1 continues", "missing are N2 and N3", "nothing was changed", "--yes"})
+	x.expect(false, "no\n", nil, []string{"the meta group: N1 continues", "N2 and N3 are missing", "nothing was changed", "--yes"})
 	if try(func(ctx context.Context) error { _, err := x.js.Publish(ctx, "s.x", nil); return err }) {
 		t.Fatal("the stream continues by itself")
 	}

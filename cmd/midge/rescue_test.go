@@ -1,0 +1,29 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// --account takes the name in an account's JWT, if only one account has it. Every server lists the account.
+func TestRescueFindsAccount(t *testing.T) {
+	accounts := []*api.AccountDetail{{Name: "app", ID: "A1"}, {Name: "app", ID: "A1"}, {Name: "twin", ID: "A2"}, {Name: "twin", ID: "A3"}}
+	for name, want := range map[string]string{"app": "A1", "A2": "A2", "twin": "", "none": ""} {
+		if id, err := findAccount(accounts, name); id != want || (err == nil) != (want != "") {
+			t.Errorf("account %s is %q, want %q: %v", name, id, want, err)
+		}
+	}
+}
+
+func TestRescuePlanForOneMissingServer(t *testing.T) {
+	var out strings.Builder
+	p := &program{stdout: &out}
+	p.printStuck([]*stuckGroup{{name: api.ListGroup, left: []survivor{{server: "n1", RaftGroup: new(api.RaftGroup)}}, missing: []string{"n2"}}})
+	for _, want := range []string{"; n2 is missing,", "only if n2 is lost", "stay offline"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in\n%s", want, &out)
+		}
+	}
+}
