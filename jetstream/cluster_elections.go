@@ -1,6 +1,9 @@
 package jetstream
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
@@ -89,7 +92,7 @@ func (acc *account) publishElection(what string, ev *events.ElectionAdvisory) {
 // publishLost publishes the QUORUM_LOST advisories of a stream and its consumers.
 func (acc *account) publishLost(rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: rep.Stream.Name, Replicas: acc.replicas(rep, true)}
-	acc.warnLost(rep, ev.Replicas)
+	acc.warnLost(rep)
 	acc.publishElection("QUORUM_LOST", &ev)
 	err := layout.EachConsumer(acc.engine.opts.FS, rep.Stream.Dir, func(n layout.ConsumerNote) {
 		ev.Consumer = n.Name
@@ -101,23 +104,40 @@ func (acc *account) publishLost(rep *replica.Replica) {
 }
 
 // warnLost logs how to recover a stream that has no leader, once each time that it loses its quorum.
-func (acc *account) warnLost(rep *replica.Replica, replicas []*api.Replica) {
+func (acc *account) warnLost(rep *replica.Replica) {
 	ce, name := acc.engine.cluster.Load(), rep.Stream.Name
 	a, st := ce.assignments.Live(acc.name, name), ce.node.State()
 	if a == nil || !rep.IsNewlyLeaderless() {
 		return
 	}
-	var missing []string
-	for _, r := range st.AddLost(replicas, a) {
-		if r.Offline {
-			missing = append(missing, r.Name)
+	missing := slices.DeleteFunc(slices.Clone(a.Members), st.IsPresent)
+	for _, c := range rep.Progress() {
+		if c.Gone || !st.IsPresent(c.Server) {
+			missing = append(missing, c.Server)
 		}
 	}
-	way := "continue without them (midge js rescue " + name + " --account " + acc.name + ")"
-	if a.StreamConfig.Replicas <= 2 && rep.LostPartner() != "" {
-		way = "continue with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
+	slices.Sort(missing)
+	missing = slices.Compact(missing)
+
+	_, hasMetaLeader := ce.registrar.Leader() // updates and deletes need one
+	assigned := slices.Contains(a.Members, acc.engine.opts.ServerName)
+	cause := fmt.Sprintf("these of its servers are offline or have lost their disks: %q", missing)
+	ways := "bring its servers back with their disks, or "
+	switch {
+	case rep.IsPlaceholder():
+		cause = fmt.Sprintf("this server has not got its data yet; it is assigned to %q", a.Members)
+		ways += "follow the log of one that has the data"
+	case len(missing) == 0:
+		cause, ways = fmt.Sprintf("all its servers are online: %q", a.Members), "see their logs and /healthz"
+	case hasMetaLeader && assigned && a.StreamConfig.Replicas <= 2 && rep.LostPartner() != "":
+		ways += "continue with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
+	default:
+		ways += "continue without them (midge js rescue " + name + " --account " + acc.name + ")"
 	}
-	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and these of its servers are offline: %q: bring its servers back with their disks, or %s, or delete the stream", acc.name, name, missing, way)
+	if hasMetaLeader {
+		ways += ", or delete the stream"
+	}
+	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and %s: %s", acc.name, name, cause, ways)
 }
 
 // LameDuck transfers this server's leaderships to others. Until it stops, the server keeps its replicas and

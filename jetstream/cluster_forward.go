@@ -37,6 +37,8 @@ type forwarding struct {
 	Again bool `json:"again,omitempty"`
 	// HeldFor is the ID of the stream for whose leader the request has waited, "" if it has not.
 	HeldFor string `json:"held_for,omitempty"`
+	// StandIn is set if the receiver responds while the stream has no leader: the sender has only a placeholder.
+	StandIn bool `json:"stand_in,omitempty"`
 }
 
 // follows returns the meta.Record.Follows of the stream that a request creates.

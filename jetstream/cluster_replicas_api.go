@@ -16,7 +16,8 @@ func (ce *clusterEngine) respondsFor(acc *account, s *stream.Stream) bool {
 		return true
 	}
 	a := ce.assignments.Live(acc.name, s.Name)
-	return rep.Leadership().Leader == "" && a != nil && ce.node.State().RespondsForLeaderless(ce.engine.opts.ServerName, a.Members)
+	return rep.Leadership().Leader == "" && a != nil &&
+		ce.node.State().RespondsForLeaderless(ce.engine.opts.ServerName, a.Members) && !rep.IsPlaceholder()
 }
 
 // forwardToReplicas forwards a request about a replicated stream, which its subject does not name, to the servers

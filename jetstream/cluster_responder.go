@@ -13,7 +13,7 @@ import (
 // Every JetStream server receives every API request, and exactly one responds. [JC-20] [JC-21] [JC-23]
 //
 //	The request is about      Who responds
-//	a replicated stream       its leader; without one, the first online server with a replica
+//	a replicated stream       its leader; without one, the first online server with a replica that has caught up
 //	an unreplicated stream    its server; while that is offline, the meta leader
 //	anything else             the meta leader; without one, the server that the client is connected to
 
@@ -37,6 +37,7 @@ type requestView struct {
 
 	// Of a replicated stream without a leader.
 	standsIn          bool // this server responds in place of the leader; see cluster.State.RespondsFor
+	placeholder       bool // see replica.Replica.IsPlaceholder; also set without a replica
 	shrinksToSurvivor bool // see request.shrinksToSurvivor
 	metaLeaderLost    bool // see clusterEngine.lacksMetaLeader
 
@@ -100,6 +101,8 @@ func leaderlessError(v *requestView) *api.Error {
 		return api.ErrStreamOffline
 	case v.assignment.Forming:
 		return api.ErrClusterNotAvail // it may yet be withdrawn, so no client may see that it exists
+	case v.endpoint == "stream_info" && v.placeholder:
+		return api.ErrStreamOffline // the stream would look empty
 	case v.endpoint == "stream_info", v.shrinksToSurvivor:
 		return nil // served by this replica
 	}
@@ -170,7 +173,10 @@ func (r *request) isOurs(ce *clusterEngine) (bool, *api.Error) {
 	case actionHoldForMeta:
 		return !ce.holdRequest(r, electionWait(time.Unix(0, ce.leaderSeen.Load())), ce.registrar.Leader), err
 	case actionHoldForLeader:
-		return !r.holdForLeader(ce, v.assignment, v.replica), err
+		if r.holdForLeader(ce, v.assignment, v.replica) {
+			return false, err
+		}
+		return err == nil || !v.placeholder || !r.forwardToStandIn(ce, v.assignment), err
 	case actionHoldForServer:
 		return !r.holdForServer(ce, v.assignment), err
 	case actionHoldForStart:
@@ -217,7 +223,8 @@ func (r *request) observe(ce *clusterEngine) requestView {
 			v.migrating = ce.regroup.WaitReason(meta.Key{Account: acc.name, Stream: name})
 		}
 	case rep == nil || !v.replica.Leads && v.replica.Leader == "":
-		v.standsIn, v.metaLeaderLost = st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
+		v.standsIn, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderless(v.server, a.Members), ce.lacksMetaLeader()
+		v.placeholder = v.standsIn && (rep == nil || rep.IsPlaceholder())
 		v.shrinksToSurvivor = v.standsIn && rep != nil && v.endpoint == "stream_update" && r.shrinksToSurvivor(rep, a)
 	}
 	return v
@@ -231,7 +238,11 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 	if leadership != nil {
 		since = leadership.Since
 	}
-	return ce.holdRequest(r, max(electionWait(since), standInDelay), func() (string, bool) {
+	wait := electionWait(since)
+	if !r.StandIn { // or the sender has waited that long
+		wait = max(wait, standInDelay)
+	}
+	return ce.holdRequest(r, wait, func() (string, bool) {
 		rep := ce.replicas.OfStream(r.account.stream(a.StreamConfig.Name))
 		if rep == nil {
 			return "", false // the replica is about to be created
@@ -239,6 +250,13 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 		leader := rep.Leadership().Leader
 		return leader, leader != ""
 	})
+}
+
+// forwardToStandIn forwards a request about a stream without a leader to the next of its servers, which may
+// have the data that this one lacks. It reports whether there is one.
+func (r *request) forwardToStandIn(ce *clusterEngine, a *meta.Assignment) bool {
+	next := ce.node.State().NextStandIn(r.engine.opts.ServerName, a.Members)
+	return next != "" && r.forward(next, forwarding{About: r.About, Again: true, HeldFor: r.HeldFor, StandIn: true}) == nil
 }
 
 // holdForServer holds a request until a server of its stream is online, and reports whether it did.

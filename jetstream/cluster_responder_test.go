@@ -83,6 +83,7 @@ func TestChooseAction(t *testing.T) {
 		{"leaderless, no reply subject", view{assignment: member, replica: leaderless, standsIn: true}, actionIgnore, nil},
 		{"leaderless", standIn(view{assignment: member, replica: leaderless}), actionHoldForLeader, unavailable},
 		{"leaderless, info", standIn(view{assignment: member, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, nil},
+		{"placeholder, info", standIn(view{assignment: member, replica: leaderless, placeholder: true, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},
 		{"forming, info", standIn(view{assignment: forming, replica: leaderless, endpoint: "stream_info"}), actionHoldForLeader, unavailable},
 		{"leaderless, scale down", standIn(view{assignment: member, replica: leaderless, shrinksToSurvivor: true}), actionHoldForLeader, nil},
 		{"replica not open yet", standIn(view{assignment: member, endpoint: "stream_info"}), actionHoldForLeader, api.ErrStreamOffline},

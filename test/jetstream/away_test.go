@@ -3,6 +3,7 @@ package jetstream_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,10 +52,46 @@ func TestLogNamesTheWayOut(t *testing.T) {
 	other := s.awaitPeers("TWO", 2)[1]
 	s.stop((left + 1) % 3)
 	s.stop((left + 2) % 3)
-	s.awaitLog(left, fmt.Sprintf("'A > TWO' has no leader, and these of its servers are offline: [%q]: bring its servers back with their disks, "+
-		"or continue with one replica, which loses nothing (nats stream edit TWO --replicas 1), or delete the stream", other))
-	s.awaitLog(left, "or continue without them (midge js rescue THREE --account A)")
+	s.awaitLog(left, fmt.Sprintf("'A > TWO' has no leader, and these of its servers are offline or have lost their disks: [%q]: "+
+		"bring its servers back with their disks, or continue without them (midge js rescue TWO --account A)\n", other))
+	s.awaitLog(left, "or continue without them (midge js rescue THREE --account A)\n") // a delete needs a meta leader
 	s.awaitLog(left, "start them with their disks or, if those are lost for good, run midge js rescue")
+}
+
+// Two of three servers return with empty disks. The third names them, and they say why they wait.
+func TestLogNamesServersWithEmptyDisks(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.fill(s.clients[0], "S", 3)
+	s.stop(1)
+	s.stop(2)
+	clear(s.servers[1:])
+	for i := 1; i < 3; i++ {
+		s.dirs[i] = t.TempDir()
+		s.start(i)
+	}
+	const lost = `servers are offline or have lost their disks: ["N2" "N3"]`
+	s.awaitLog(0, "'A > S' has no leader, and these of its "+lost)
+	s.awaitLog(0, "the meta group has no leader: 2 of its 3 "+lost)
+	s.awaitLog(1, `cannot join the meta group of ["N1"], which has no leader`)
+}
+
+// The first of a stream's two servers returns with an empty disk. It does not describe the stream as empty, and the
+// advice in the other one's log works. [JC-21]
+func TestPlaceholderDoesNotStandIn(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.fill(s.clients[0], "S", 2)
+	peers := slices.Sorted(slices.Values(s.awaitPeers("S", 2)))
+	emptied, left := indexOf(peers[0]), indexOf(peers[1])
+	s.stop(emptied)
+	s.dirs[emptied] = t.TempDir()
+	s.start(emptied)
+	s.awaitLog(emptied, "'A > S' has no leader, and this server has not got its data yet")
+	s.awaitLog(left, "or continue with one replica, which loses nothing (nats stream edit S --replicas 1), or delete the stream")
+	s.expectMessages("S", fillCount)
+	s.expectCode(s.conns[left], "STREAM.UPDATE.S", `{"name":"S","subjects":["S"],"num_replicas":1}`, 0)
+	s.awaitFilled(s.clients[left], "S")
 }
 
 // A server that responds in place of another may only be cut off from it, so its refusal leaves time for the true

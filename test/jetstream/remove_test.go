@@ -92,3 +92,24 @@ func TestStreamOfARemovedServerComesBackWhole(t *testing.T) {
 	s.start(away)
 	s.awaitFilled(s.clients[here], "S")
 }
+
+// Both servers of a stream are down, and one is removed. The stream is offline, not empty, and continues when the
+// other one returns. [JC-36] [JC-37]
+func TestRemovalWhileAllReplicasAreDown(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 5, 0)
+	s.fill(s.clients[0], "S", 2)
+	peers := s.awaitPeers("S", 2)
+	removed, away := indexOf(peers[0]), indexOf(peers[1])
+	s.stop(away)
+	s.stop(removed)
+	nc, js := s.client()
+	s.expectCode(s.system(slices.Index(s.conns, nc)), "SERVER.REMOVE", peerRequest(removed), 0)
+	s.expectCode(nc, "STREAM.INFO.S", "", 10118)
+	s.servers[removed] = nil
+	s.start(away)
+	s.awaitFilled(js, "S")
+	if now := s.awaitPeers("S", 2, peers[0]); !slices.Contains(now, peers[1]) {
+		t.Errorf("it is on %v, and %s was not removed", now, peers[1])
+	}
+}

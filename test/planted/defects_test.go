@@ -101,7 +101,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 10, what: "a stream whose only replica was on a removed server is assigned to another",
-		file: "jetstream/internal/cluster/registrar_system.go", old: `a.Group != "" && slices.ContainsFunc(`, new: "slices.ContainsFunc(",
+		file: "jetstream/internal/cluster/registrar_system.go", old: `a.Group != "" && slices.ContainsFunc(entry.Members, st.IsPresent) && `, new: "",
 		pkg: "test/jetstream", test: "TestStreamOfARemovedServerComesBackWhole", says: `given to a server that does not have it`,
 	},
 	{

@@ -47,6 +47,7 @@ func (node *Node) findMeta(others []*Peer) {
 			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.Size, node.self.Size)
 		}
 	}
+	node.warnNotAdded(others)
 	node.self.BootstrapServer = chooseBootstrapServer(&node.self, others)
 	if !mayBootstrap(&node.self, others) {
 		return
@@ -115,11 +116,30 @@ func (node *Node) maintainMeta(others []*Peer) {
 func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	var missing []string
 	for _, m := range members {
-		if m.Server != node.opt.Server && !slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == m.Server }) {
+		present := slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == m.Server })
+		if disk, known := node.driver.host.DiskOf(m.Server); m.Server != node.opt.Server && (!present || known && disk != m.Disk) {
 			missing = append(missing, m.Server)
 		}
 	}
-	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are missing: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
+	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
+}
+
+// warnNotAdded logs, on a server without a meta group, that the one in use has had no leader to add it for
+// leaderlessTimeout.
+func (node *Node) warnNotAdded(others []*Peer) {
+	var members []string
+	for _, o := range others {
+		if o.Usable && o.Leaderless {
+			members = append(members, o.Server)
+		}
+	}
+	if len(members) == 0 {
+		node.waitedFor = 0
+	} else if node.ticks%10 == 0 {
+		if node.waitedFor++; node.waitedFor == leaderlessTimeout {
+			node.opt.Log.Warnf("JetStream cluster: this server is new or has lost its disk, and cannot join the meta group of %q, which has no leader: start its missing servers with their disks or, if those are lost for good, run midge js rescue", members)
+		}
+	}
 }
 
 var (

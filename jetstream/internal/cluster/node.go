@@ -72,6 +72,7 @@ type Node struct {
 	group         *raft.Group
 	ticks         int
 	leaderlessFor int             // seconds without a meta leader
+	waitedFor     int             // likewise, while this server is not in the meta group
 	sinceSync     int             // seconds since the meta store was synced
 	otherSize     map[string]bool // servers that expect another size
 	waiting       []change

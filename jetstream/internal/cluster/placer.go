@@ -188,6 +188,16 @@ func (s *State) RespondsForLeaderless(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
+// NextStandIn returns the present member that follows this server by name, "" if there is none.
+func (s *State) NextStandIn(own string, members []string) string {
+	for _, peer := range s.Present {
+		if peer.Server > own && slices.Contains(members, peer.Server) {
+			return peer.Server
+		}
+	}
+	return ""
+}
+
 // StepDown transfers the leadership of the meta group to a server that the request allows.
 func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	st, own, preferred := node.State(), node.opt.Server, q.Placement.Preferred
@@ -222,12 +232,31 @@ func (s *State) Successor(replicas []raft.Progress, q *api.StepDownRequest) (bes
 }
 
 // PlaceWithout returns the servers for a stream after some have left it. They are in the stream's
-// current cluster; if no other server there can take it, the stream stays where it is. [JC-35] [JC-36]
+// current cluster; if no other server there can take it, the stream stays where it is. Offline servers are
+// replaced too, so only the stream's leader may call it: it has the data. [JC-35] [JC-36]
 func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, leaves func(server string) bool) ([]string, *api.Error) {
+	return p.placeAmong(p.Candidates(st), st, a, leaves)
+}
+
+// placeRemoved is PlaceWithout for the meta leader, which does not know which replicas have the data. All servers
+// that do not leave keep their replicas, offline or not. It returns nil if those that leave cannot be replaced.
+func (p *Placer) placeRemoved(st *State, a *meta.Assignment, leaves func(server string) bool) []string {
+	p.mu.Lock()
+	absent := slices.DeleteFunc(p.listAbsentLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
+	p.mu.Unlock()
+	chosen, _ := p.placeAmong(append(p.Candidates(st), absent...), st, a, leaves)
+	if slices.ContainsFunc(a.Members, func(server string) bool { return !leaves(server) && !slices.Contains(chosen, server) }) {
+		return nil
+	}
+	return chosen
+}
+
+// placeAmong is PlaceWithout for the given candidates, which it modifies.
+func (p *Placer) placeAmong(servers []meta.Server, st *State, a *meta.Assignment, leaves func(server string) bool) ([]string, *api.Error) {
 	cluster := p.ClusterOf(st, a.Members)
-	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
+	servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return leaves(x.Name) || cluster != "" && x.Cluster != cluster })
 	stay := slices.DeleteFunc(slices.Clone(a.Members), leaves)
-	chosen, err := meta.Place(servers, &meta.Request{Config: a.StreamConfig, Has: stay})
+	chosen, err := meta.Place(servers, &meta.Request{Config: a.StreamConfig, Has: stay, NeedsSpace: true})
 	if err != nil {
 		return nil, api.ErrPeerRemap
 	}
@@ -236,15 +265,26 @@ func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, leaves func(server 
 
 // PlaceUpdated returns the servers for a stream with its next configuration. A stream that shrinks keeps its
 // leader's replica. Otherwise servers that are offline are chosen if there are too few others, as for a new
-// stream. [JC-33] [JC-38]
+// stream. So are servers with a full disk, but only for a stream that grows and can still store messages then.
+// [JC-33] [JC-38]
 func (p *Placer) PlaceUpdated(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.Request{Config: next, Cluster: p.ClusterOf(st, []string{leader}), Has: a.Members}
-	servers := p.Candidates(st)
 	if next.Replicas < a.StreamConfig.Replicas {
-		servers = slices.DeleteFunc(servers, func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 		r.Keeps = leader
-		return meta.Place(servers, r)
+		return meta.Place(slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) }), r)
 	}
+	if next.Replicas > a.StreamConfig.Replicas {
+		if chosen, err := p.placeOnAny(st, r); err != nil || !st.LacksSpace(chosen) {
+			return chosen, err
+		}
+	}
+	r.NeedsSpace = true
+	return p.placeOnAny(st, r)
+}
+
+// placeOnAny places a stream on present servers or, if those are too few, with a minority on offline ones.
+func (p *Placer) placeOnAny(st *State, r *meta.Request) ([]string, *api.Error) {
+	servers := p.Candidates(st)
 	chosen, refused := meta.Place(servers, r)
 	if refused == nil {
 		return chosen, nil
@@ -275,7 +315,7 @@ func (p *Placer) PlaceMoved(st *State, a *meta.Assignment, q *api.MoveRequest) (
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
 		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.MatchesPlacement("", x.Tags, &api.Placement{Tags: q.Tags})
 	})
-	return meta.Place(servers, &meta.Request{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay})
+	return meta.Place(servers, &meta.Request{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), Has: stay, NeedsSpace: true})
 }
 
 // ClusterOf returns the cluster of the servers that have a stream, "" if none of them was heard.

@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
@@ -53,5 +56,85 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 	a := &meta.Assignment{Record: &meta.Record{Members: st.Members}, StreamConfig: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
 	if got, err := p.PlaceUpdated(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
 		t.Errorf("it is on %v: %v", got, err)
+	}
+}
+
+// newState returns a meta group of the servers A to E. The arguments are strings of their names.
+func newState(offline, full, removed string) *State {
+	st := &State{Members: strings.Split("ABCDE", ""), Memberships: make(Memberships)}
+	for _, name := range st.Members {
+		st.Memberships[name] = meta.Membership{Server: name, Removed: strings.Contains(removed, name), Place: "{}"}
+		if !strings.Contains(offline, name) {
+			st.Present = append(st.Present, Peer{Server: name, Place: Place{DiskFull: strings.Contains(full, name)}})
+		}
+	}
+	return st
+}
+
+// newAssignment returns a replicated stream on the servers whose names are in a string.
+func newAssignment(members string) *meta.Assignment {
+	return &meta.Assignment{
+		Record:       &meta.Record{Group: "G", Members: strings.Split(members, "")},
+		StreamConfig: &api.StreamConfig{Replicas: len(members)},
+	}
+}
+
+// The removal of server A takes no replica from another server, and puts none on a full disk. [JC-36] [JC-37]
+func TestReassign(t *testing.T) {
+	for _, c := range []struct{ name, members, offline, full, want string }{
+		{name: "all are online", members: "AB", want: "BC"},
+		{name: "it is offline", members: "AB", offline: "A", want: "BC"},
+		{name: "the other one is offline", members: "AB", offline: "B", want: "BC"},
+		{name: "both are offline", members: "AB", offline: "AB", want: "AB"},
+		{name: "the majority is offline", members: "ABC", offline: "AB", want: "BCD"},
+		{name: "one disk has space", members: "AB", full: "CD", want: "BE"},
+		{name: "no disk has space", members: "AB", full: "CDE", want: "B"},
+	} {
+		r, a := &Registrar{Placer: new(Placer), Log: new(testutil.Log)}, newAssignment(c.members)
+		next := cmp.Or(r.reassign(newState(c.offline, c.full, "A"), meta.Key{}, a), a.Record)
+		if got := strings.Join(next.Members, ""); got != c.want {
+			t.Errorf("%s: the stream is assigned to %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+// No stream is moved to a full disk, or scaled up so that it cannot store messages. [J-70] [JC-35]
+func TestPlacementAvoidsFullDisks(t *testing.T) {
+	var p Placer
+	st := newState("", "CDE", "")
+	st.Present[2].Place.Tags = []string{"ssd"}
+	expect := func(what, want string) func([]string, *api.Error) {
+		return func(got []string, err *api.Error) {
+			t.Helper()
+			if strings.Join(got, "") != want || (err == nil) != (want != "") {
+				t.Errorf("%s: placed on %v, want %q: %v", what, got, want, err)
+			}
+		}
+	}
+	isA := func(server string) bool { return server == "A" }
+	ssd := &api.StreamConfig{Replicas: 1, Placement: &api.Placement{Tags: []string{"ssd"}}}
+	expect("evacuate one replica", "B")(p.PlaceWithout(st, newAssignment("A"), isA))
+	expect("evacuate two", "")(p.PlaceWithout(st, newAssignment("AB"), isA))
+	expect("evacuate beside a full disk", "BC")(p.PlaceWithout(st, newAssignment("AC"), isA))
+	expect("move", "")(p.PlaceMoved(st, newAssignment("AB"), &api.MoveRequest{Server: "A"}))
+	expect("new placement", "")(p.PlaceUpdated(st, newAssignment("A"), ssd, "A"))
+	expect("scale to three", "ABC")(p.PlaceUpdated(st, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
+	expect("scale to four", "")(p.PlaceUpdated(st, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
+}
+
+// Servers that a rescue has left out are listed until they are removed, and do not count for the majority. [JC-100]
+func TestMetaGroupListsLeftOutServers(t *testing.T) {
+	st := newState("BCDE", "", "C")
+	st.Members = []string{"A"}
+	st.Memberships["D"] = meta.Membership{Server: "D", RenamedTo: "E"}
+	g := st.MetaGroup("A", "")
+	var offline []string
+	for _, r := range g.Replicas {
+		if r.Offline {
+			offline = append(offline, r.Name)
+		}
+	}
+	if !slices.Equal(offline, []string{"B", "E"}) || g.Size != 1 {
+		t.Errorf("the meta group has %d members, and %v are offline", g.Size, offline)
 	}
 }

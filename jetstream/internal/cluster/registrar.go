@@ -47,6 +47,7 @@ type Registrar struct {
 	// Owned by the caller of Maintain.
 	reassignedFor Memberships
 	reassignedAt  time.Time
+	present       int // servers, at that time
 }
 
 // assignRequest asks the meta leader to assign a stream that a server has.

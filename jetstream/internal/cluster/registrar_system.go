@@ -72,10 +72,10 @@ func (r *Registrar) Maintain() {
 		r.reassignedFor = nil
 		return
 	}
-	if maps.Equal(st.Memberships, r.reassignedFor) && time.Since(r.reassignedAt) < reassignInterval {
+	if maps.Equal(st.Memberships, r.reassignedFor) && len(st.Present) == r.present && time.Since(r.reassignedAt) < reassignInterval {
 		return
 	}
-	r.reassignedFor, r.reassignedAt = st.Memberships, time.Now()
+	r.reassignedFor, r.reassignedAt, r.present = st.Memberships, time.Now(), len(st.Present)
 	r.reassignAll()
 }
 
@@ -93,20 +93,17 @@ func (r *Registrar) reassignAll() {
 }
 
 // reassign returns the next assignment of a stream, nil if it stays as it is. A stream with no other
-// server to go to has one replica fewer until there is one, but keeps its last.
+// server to go to has one replica fewer until there is one, but keeps its last. One whose servers are all
+// offline waits for the first of them: new replicas could get the data from nowhere.
 func (r *Registrar) reassign(st *State, k meta.Key, a *meta.Assignment) *meta.Record {
 	leaves := func(server string) bool { return st.Memberships[server].Removed }
 	entry := *a.Record
 	entry.Members, entry.BootstrapServer = st.Memberships.CurrentNames(a.Members), st.Memberships.CurrentName(a.BootstrapServer)
-	if a.Group != "" && slices.ContainsFunc(entry.Members, leaves) {
-		servers, err := r.Placer.PlaceWithout(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig}, leaves)
-		if err != nil {
-			servers = slices.DeleteFunc(slices.Clone(entry.Members), leaves)
-		}
-		if len(servers) > 0 {
+	if a.Group != "" && slices.ContainsFunc(entry.Members, st.IsPresent) && slices.ContainsFunc(entry.Members, leaves) {
+		if servers := r.Placer.placeRemoved(st, &meta.Assignment{Record: &entry, StreamConfig: a.StreamConfig}, leaves); servers != nil {
 			entry.Members = servers
-		}
-		if len(servers) > 0 && err != nil {
+		} else if stay := slices.DeleteFunc(slices.Clone(entry.Members), leaves); len(stay) > 0 {
+			entry.Members = stay
 			r.Log.Warnf("JetStream stream '%s > %s' has one replica fewer until another server can have it", k.Account, k.Stream)
 		}
 	}
@@ -132,7 +129,7 @@ func (r *Registrar) replaceUnknown(st *State, a *meta.Assignment) []string {
 		return !recorded && !slices.Contains(st.Members, server) && !st.IsPresent(server) && server != a.BootstrapServer
 	}
 	if slices.ContainsFunc(a.Members, isUnknown) {
-		if servers, err := r.Placer.PlaceWithout(st, a, isUnknown); err == nil {
+		if servers := r.Placer.placeRemoved(st, a, isUnknown); servers != nil {
 			return servers
 		}
 	}

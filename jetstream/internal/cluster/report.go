@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -40,7 +41,19 @@ func (s *State) MetaGroup(own, cluster string) *api.MetaGroup {
 		}
 		g.Replicas = append(g.Replicas, r)
 	}
+	for _, name := range s.listLeftOut() {
+		g.Replicas = append(g.Replicas, &api.Replica{Name: name, Offline: true, Peer: PeerID(name)})
+	}
 	return g
+}
+
+// listLeftOut returns the offline servers that a rescue has left out of the meta group, until they are removed.
+// They may still have assignments, and the nats command removes only servers that it finds in the meta group.
+func (s *State) listLeftOut() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Memberships)), func(server string) bool {
+		m := s.Memberships[server]
+		return m.Removed || m.RenamedTo != "" || s.IsPresent(server) || slices.Contains(s.Members, server)
+	})
 }
 
 // Replicas describes the other replicas of a stream as this server knows them, whether or not it leads. If all

@@ -23,7 +23,8 @@ type Server struct {
 	Offline bool
 	// Full is set if it has more replicated streams than max_ha_assets allows.
 	Full bool
-	// DiskFull is set while it refuses messages. It gets a replica only if there are too few others.
+	// DiskFull is set while it refuses messages. It gets a replica only if there are too few others; see also
+	// Request.NeedsSpace.
 	DiskFull bool
 }
 
@@ -39,6 +40,8 @@ type Request struct {
 	Has []string
 	// Keeps is the server in Has that has priority for keeping its replica, "" for any.
 	Keeps string
+	// NeedsSpace is set if a server with a full disk must not get a new replica, even if there is no other.
+	NeedsSpace bool
 }
 
 // Place returns the servers for the replicas of a stream, sorted by name. It prefers servers that already have
@@ -151,7 +154,7 @@ func (s *Server) findObstacle(tags []string, r *Request) (o obstacle, tag string
 		space = s.Memory
 	}
 	switch {
-	case r.Config.MaxBytes > max(space, 0):
+	case r.Config.MaxBytes > max(space, 0), s.DiskFull && r.NeedsSpace:
 		return noStorage, ""
 	case s.Full && r.Config.Replicas > 1:
 		return tooManyGroups, ""

@@ -94,6 +94,12 @@ func (g *Group) Leader() string { return g.leader }
 // Members returns all members, sorted by their IDs.
 func (g *Group) Members() []Member { return slices.Clone(g.members.list) }
 
+// IsVoter reports whether this member knows that it has a vote, which it gets once it has caught up.
+func (g *Group) IsVoter() bool {
+	m := g.members.find(g.id)
+	return m != nil && m.Role&Learner == 0
+}
+
 // Current reports whether this member has a leader and has applied everything that it knows to be committed. A
 // heartbeat does not reveal how far behind a member is; a MsgApp does. [JC-91]
 func (g *Group) Current() bool {

@@ -490,6 +490,13 @@ func (rep *Replica) HasGroup() (yes bool) {
 	return yes
 }
 
+// IsPlaceholder reports whether the replica has yet to be added to its group or to catch up, so that its
+// contents say nothing about the stream.
+func (rep *Replica) IsPlaceholder() (yes bool) {
+	_ = rep.opt.Groups.Call(func() { yes = rep.group == nil || !rep.group.IsVoter() })
+	return yes
+}
+
 // confirm reports whether the stream is known to have formed. If not, it has that recorded once the group
 // can elect another leader, which a joint configuration with the bootstrap member cannot.
 func (rep *Replica) confirm() bool {
