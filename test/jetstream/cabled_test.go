@@ -68,7 +68,7 @@ func startCabled(t *testing.T, more func(server int) string) *cabled {
 			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 4, domain: D, sync_interval: 1m }", t.TempDir())
 		}
 		if i < outsider {
-			config += "\nserver_tags: [replica]"
+			config += fmt.Sprintf("\nserver_tags: [replica, N%d]", i+1)
 		}
 		if more != nil {
 			config += "\n" + more(i)

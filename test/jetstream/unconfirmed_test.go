@@ -1,11 +1,13 @@
 package jetstream_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -82,26 +84,65 @@ func TestServerOfOneOfTwoReplicasIsRemoved(t *testing.T) {
 	}
 }
 
-// A server that has just started knows no leader, and holds a delete which the leader answers. It does not
-// carry that out later, on a new stream of the same name. [JC-23]
+// A server that is cut off from a stream's leader holds a delete, which the leader answers. It does not carry
+// that out later, on a new stream of the same name. [JC-23]
 func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.awaitMetaSize(3)
-	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
-	for round := range 3 {
-		s.stop(0) // the first of the servers answers for a stream without a leader
-		s.create(jetstream.StreamConfig{Name: fmt.Sprint("SYNC", round)}, 0)
-		s.start(0)
-		harness.Reaches(t, s.conns[1], s.conns[0], fmt.Sprint("sync.", round))
-		s.await("the delete", func() error {
-			if a := s.call(s.conns[1], "STREAM.DELETE.S", ""); a.Error != nil && a.code() != 10059 {
-				return fmt.Errorf("%+v", a.Error)
-			}
-			return nil
+	c := startCabled(t, nil)
+	c.leadMeta(outsider)
+	create := func(name string, replicas int, tags ...string) {
+		t.Helper()
+		retry(t, name+" is created", func(ctx context.Context) error {
+			_, err := c.admin.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas, Placement: &jetstream.Placement{Tags: tags}})
+			return err
 		})
-		s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
-		s.awaitHealth(0, "", http.StatusOK, "ok")
-		s.expectMessages("S", 2)
 	}
+	create("S", 3, "replica")
+	create("OTHER", 2, "replica", "!N2")
+	retry(t, "N2 leads the stream", func(ctx context.Context) error {
+		if leader, _, _ := c.roles("S"); leader != 1 {
+			_, err := c.admin.Conn().RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN.S", []byte(`{"placement":{"preferred":"N2"}}`))
+			return errors.Join(fmt.Errorf("N%d leads it", leader+1), err)
+		}
+		return nil
+	})
+	c.hold(0, 1) // N1 is the first by name, and stands in for a missing leader
+	c.awaitLeaderless(0, "S")
+	check(t, c.admin.DeleteStream(t.Context(), "S"))
+	create("S", 1, "N1")
+	put(t, c.connect(0).Conn(), "S", "stored")
+
+	// A request that N1 begins to hold afterwards, and for as long as it can, is refused after the first hold.
+	c.hold(0, 2)
+	c.awaitLeaderless(0, "OTHER")
+	if m := must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.PURGE.OTHER", nil, timeout)); !strings.Contains(string(m.Data), "10008") {
+		t.Fatalf("a request without a leader gets %s", m.Data)
+	}
+	if c.lastSeqOn(0, "S") != 1 {
+		t.Error("the new stream is deleted")
+	}
+}
+
+// awaitLeaderless waits until a server's replica of a stream knows no leader.
+func (c *cabled) awaitLeaderless(server int, stream string) {
+	c.t.Helper()
+	harness.Within(c.t, 2*timeout, "the replica knows no leader", func() bool {
+		var jsz struct {
+			Accounts []struct {
+				Streams []struct {
+					Name    string
+					Cluster struct{ Leader string }
+				} `json:"stream_detail"`
+			} `json:"account_details"`
+		}
+		harness.GetJSON(c.t, c.servers[server], "/jsz?streams=1", &jsz)
+		for _, a := range jsz.Accounts {
+			for _, s := range a.Streams {
+				if s.Name == stream {
+					return s.Cluster.Leader == ""
+				}
+			}
+		}
+		return false
+	})
 }
