@@ -38,8 +38,8 @@ type account struct {
 	// change serializes creating, updating and deleting streams. It is held during disk I/O, and taken
 	// before mu.
 	change    sync.Mutex
-	restoring map[string]bool  // names of streams that are being restored; guarded by change
-	withheld  []*stream.Stream // see serveRecovered; guarded by change
+	restoring map[string]*stream.Stream // streams that are being restored, by name; guarded by change
+	withheld  []*stream.Stream          // see serveRecovered; guarded by change
 	restores  group.Group
 	uploads   atomic.Int32 // restores that are running
 

@@ -92,7 +92,9 @@ func (rs *restore) run() {
 	err := rs.guard(func() error { return rs.build(&resp.StreamInfo) })
 	rs.account.uploads.Add(-1)
 	rs.receiver.Close(err != nil)
-	if err != nil {
+	if errors.Is(err, api.ErrClusterNotAvail) {
+		resp.Error = api.ErrClusterNotAvail // clients know by the code that they may retry
+	} else if err != nil {
 		resp.Error = api.ErrStreamRestore.With(err)
 	} else if await := rs.engine.opts.AwaitInterest; await != nil {
 		await(rs.account.core) // or the client's first publish may meet "no responders"
@@ -120,22 +122,16 @@ func (rs *restore) guard(part func() error) (err error) {
 // so the account's other streams can be created and changed meanwhile.
 func (rs *restore) build(info *api.StreamInfo) error {
 	acc, name := rs.account, rs.config.Name
-	if !acc.reserveName(name) {
-		return api.ErrStreamNameExistRestoreFailed
+	rs.config.Stamp()
+	s, err := rs.reserve()
+	if err != nil {
+		return err
 	}
 	defer func() {
 		acc.change.Lock()
 		delete(acc.restoring, name)
 		acc.change.Unlock()
 	}()
-	rs.config.Stamp()
-	s, err := acc.newStream(rs.config)
-	if err != nil {
-		return err
-	}
-	if err := rs.markIncomplete(s); err != nil {
-		return errors.Join(err, acc.discardStream(s))
-	}
 	if err := s.Open(rs.config); err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
@@ -164,7 +160,10 @@ func (rs *restore) commit(s *stream.Stream, info *api.StreamInfo) error {
 		return errors.Join(backup.ErrStopped, rs.undo(s))
 	default:
 	}
-	err := rs.admit(new(*rs.config)) // the stream keeps its configuration as it is
+	err := rs.admit(new(*rs.config))             // the stream keeps its configuration as it is
+	if err == nil && acc.stream(s.Name) != nil { // the reconciler has opened it during the upload
+		err = api.ErrStreamNameExist
+	}
 	if err == nil {
 		err = acc.assignNew(s, rs.config, rs.servers, nil)
 	}
@@ -210,18 +209,36 @@ func (rs *restore) awaitReplicas() {
 	}
 }
 
-// reserveName reserves a name for a stream that is being restored, and reports whether it was free.
-func (acc *account) reserveName(name string) bool {
+// reserve returns the new stream, which is not open, and reserves its name and directory in account.restoring.
+func (rs *restore) reserve() (*stream.Stream, error) {
+	acc, name := rs.account, rs.config.Name
 	acc.change.Lock()
 	defer acc.change.Unlock()
-	if acc.restoring[name] || acc.stream(name) != nil || acc.offlineReason(name) != "" {
-		return false
+	if acc.restoring[name] != nil || acc.stream(name) != nil || acc.offlineReason(name) != "" {
+		return nil, api.ErrStreamNameExistRestoreFailed
+	}
+	s, err := acc.newStream(rs.config)
+	if err != nil {
+		return nil, err
+	}
+	if err := rs.markIncomplete(s); err != nil {
+		return nil, errors.Join(err, acc.discardStream(s))
 	}
 	if acc.restoring == nil {
-		acc.restoring = make(map[string]bool)
+		acc.restoring = make(map[string]*stream.Stream)
 	}
-	acc.restoring[name] = true
-	return true
+	acc.restoring[name] = s
+	return s, nil
+}
+
+// isRestoringInto reports whether a running restore owns a directory. change is held.
+func (acc *account) isRestoringInto(dir string) bool {
+	for _, s := range acc.restoring {
+		if s.Dir == dir {
+			return true
+		}
+	}
+	return false
 }
 
 // undo removes a partly restored stream.

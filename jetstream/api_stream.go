@@ -81,7 +81,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, foll
 		if acc.unconfirmed(q.Name) != nil {
 			return nil, false, api.ErrClusterNotAvail
 		}
-		if acc.restoring[q.Name] {
+		if acc.restoring[q.Name] != nil {
 			return nil, false, api.ErrStreamNameExist
 		}
 		err = acc.admitNew(&q.StreamConfig, q.Pedantic)

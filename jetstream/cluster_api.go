@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -116,14 +118,14 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.Chosen || r.About != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
-		r.account.awaitDeleted(c.Name, r.Replaces)
-		return false, nil // or the configuration is invalid, and is refused here
+		return r.awaitVacancy(c.Name) // or the configuration is invalid, and is refused here
 	}
-	a, own := ce.assignments.Live(r.account.name, c.Name), r.engine.opts.ServerName
+	a, own := ce.assignments.Get(r.account.name, c.Name), r.engine.opts.ServerName
+	r.Placed = true
 	if a.IsReplicated() {
 		return r.forwardToReplicas(a)
 	}
-	if a != nil {
+	if a.IsLive() {
 		r.Servers = a.Members
 		if !ce.node.State().IsPresent(a.Members[0]) {
 			return true, api.ErrStreamOffline
@@ -135,15 +137,13 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 			return true, err
 		}
 	}
-	if old := ce.assignments.Get(r.account.name, c.Name); old.IsDeleted() {
-		r.Replaces = old.ID
+	if a.IsDeleted() {
+		r.Replaces = a.ID
 	}
-	r.Vacant = a == nil
 	if r.Servers[0] == own {
-		r.account.awaitDeleted(c.Name, r.Replaces)
-		return false, nil
+		return r.awaitVacancy(c.Name)
 	}
-	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Vacant: r.Vacant})
+	return true, r.forward(r.Servers[0], forwarding{Chosen: true, Servers: r.Servers, Replaces: r.Replaces, Placed: true})
 }
 
 // followAssignment responds to a create whose name the meta leader has given to another stream. If that has the
@@ -168,15 +168,35 @@ func (r *request) followAssignment(c *api.StreamConfig) *api.Error {
 	return api.ErrClusterNotAvail // the reconciler is about to open it here
 }
 
-// awaitDeleted waits until this server has reconciled the deletion of the stream with an ID, "" for none. A
-// request that uses the name again would otherwise find the deleted stream.
-func (acc *account) awaitDeleted(name, id string) {
-	for deadline := time.Now().Add(rpc.Timeout); id != "" && time.Now().Before(deadline); {
-		s, a := acc.stream(name), acc.assignment(name)
-		if (s == nil || identity(s) != id) && (a == nil || a.ID != id || a.IsDeleted()) || !acc.pause(time.Millisecond) {
-			return
+// awaitVacancy waits until this server has reconciled the deletion of the stream that a new one replaces, which
+// the request would otherwise find. It returns true and an error if that takes too long.
+func (r *request) awaitVacancy(name string) (bool, *api.Error) {
+	for deadline := time.Now().Add(rpc.Timeout); r.Replaces != "" && !r.account.isRemoved(name, r.Replaces); {
+		if time.Now().After(deadline) || !r.account.pause(time.Millisecond) {
+			return true, api.ErrClusterNotAvail
 		}
 	}
+	return false, nil
+}
+
+// isRemoved reports whether this server knows that the stream with an ID is deleted, and has it neither open nor
+// offline.
+func (acc *account) isRemoved(name, id string) bool {
+	if a := acc.assignment(name); a == nil || !a.Deletes(id) {
+		if ce := acc.engine.cluster.Load(); a != nil && a.ID == id || ce != nil && !ce.isMetaCurrent() {
+			return false
+		}
+	}
+	if s := acc.stream(name); s != nil {
+		return identity(s) != id
+	}
+	if acc.offlineReason(name) == "" {
+		return true
+	}
+	acc.change.Lock() // the reconciler may be removing it
+	defer acc.change.Unlock()
+	stored, _ := layout.ReadStored(acc.engine.opts.FS, path.Join(acc.directory(), name), acc.name)
+	return stored.ID != id
 }
 
 // deleteUnreachable deletes a stream that is assigned but not open here: its server has lost it, or is offline

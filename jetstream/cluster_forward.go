@@ -28,9 +28,9 @@ type forwarding struct {
 	Servers []string `json:"servers,omitempty"`
 	// Replaces is the ID of a deleted stream of the same name, which the receiver may still have.
 	Replaces string `json:"replaces,omitempty"`
-	// Vacant is set if no stream had the name when the new one was placed. Earlier versions send neither it nor
-	// Replaces.
-	Vacant bool `json:"vacant,omitempty"`
+	// Placed is set if Replaces is the name's tombstone at the time of the placement, so that any other one is
+	// of a later deletion. Earlier versions send neither.
+	Placed bool `json:"vacant,omitempty"`
 	// About names the replicated stream whose leader must respond, "" if the subject names it.
 	About string `json:"about,omitempty"`
 	// Again is set if the leader may have received the request already.
@@ -43,7 +43,7 @@ type forwarding struct {
 
 // follows returns the meta.Record.Follows of the stream that a request creates.
 func (f *forwarding) follows() *string {
-	if !f.Vacant {
+	if !f.Placed {
 		return nil
 	}
 	return &f.Replaces

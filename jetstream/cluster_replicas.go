@@ -46,7 +46,9 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 		}
 		return err
 	}
-	if err := acc.startGroup(s, entry); err != nil {
+	if err := acc.startGroup(s, entry); errors.Is(err, errNoResponse) {
+		return api.ErrClusterNotAvail
+	} else if err != nil {
 		acc.reopenLater(s, err)
 		return api.ErrStreamCreate.With(err)
 	}
@@ -57,7 +59,7 @@ func (acc *account) addReplicas(s *stream.Stream, c *api.StreamConfig, servers [
 const createTimeout = 15 * time.Second
 
 // awaitServed waits until a new replicated stream has formed and has a leader. It gives up after rpc.Timeout
-// unless a majority of its servers is online and reports no obstacle.
+// unless a majority of its servers is online and reports no obstacle. The client may then create it again.
 func (acc *account) awaitServed(rep *replica.Replica) *api.Error {
 	ce, k := acc.engine.cluster.Load(), meta.Key{Account: acc.name, Stream: rep.Stream.Name}
 	for began := time.Now(); !rep.AwaitLeader(raft.TickInterval); {
@@ -72,11 +74,12 @@ func (acc *account) awaitServed(rep *replica.Replica) *api.Error {
 		case time.Since(began) < rpc.Timeout:
 			continue
 		case !a.IsLive() || time.Since(began) > createTimeout:
-			return api.ErrStreamCreate.With(errNoResponse)
+			return api.ErrClusterNotAvail
 		}
 		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.Obstacle(server, k) != "" })
 		if 2*len(able) <= len(a.Members) {
-			return api.ErrStreamCreate.With(errNoResponse)
+			ce.withdrawWithoutMajority(k, rep, a)
+			return api.ErrClusterNotAvail
 		}
 	}
 	return nil

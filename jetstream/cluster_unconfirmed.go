@@ -3,6 +3,8 @@ package jetstream
 import (
 	"errors"
 	"path"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,7 +21,7 @@ import (
 // A kill leaves a directory without an assignment. The client has meanwhile created the stream on another
 // server, so whatever this one acknowledged would be lost: it is unconfirmed, and not served until the meta
 // leader has decided. A timeout may leave an assignment without a directory: it is abandoned, and withdrawn.
-// So is a replicated stream whose bootstrap server is lost while its assignment is still forming.
+// So is a replicated stream that loses its bootstrap server or its majority while its assignment is still forming.
 
 // interruptedCreates are a server's unconfirmed and abandoned streams.
 type interruptedCreates struct {
@@ -129,6 +131,22 @@ func (ce *clusterEngine) isBootstrapLost(rep *replica.Replica, a *meta.Assignmen
 		return !rep.HasGroup()
 	}
 	return !ce.node.State().IsPresent(a.BootstrapServer)
+}
+
+// withdrawWithoutMajority deletes a forming stream if half of its servers have turned out to be offline, so that
+// the client's next attempt is placed on others. If that fails, the stream forms when they return.
+func (ce *clusterEngine) withdrawWithoutMajority(k meta.Key, rep *replica.Replica, a *meta.Assignment) {
+	offline := slices.DeleteFunc(slices.Clone(a.Members), ce.node.State().IsPresent)
+	if !a.Forming || a.Group != rep.Group() || !rep.IsUnused() || 2*len(offline) < len(a.Members) {
+		return
+	}
+	if ce.registrar.Withdraw(k, a.ID) != nil {
+		return
+	}
+	if ce.assignments.AwaitChanged(k, a); ce.assignments.Get(k.Account, k.Stream).IsDeleted() {
+		ce.engine.log.Noticef("JetStream stream '%s > %s' is withdrawn: %s went offline before its create had finished",
+			k.Account, k.Stream, strings.Join(offline, ", "))
+	}
 }
 
 // withdrawForming deletes a stream whose bootstrap server is lost, unless a leader has confirmed it meanwhile.

@@ -33,7 +33,7 @@ func (acc *account) recoverStreams() {
 	var offline []unserved
 	for _, name := range names {
 		made := func(s *stream.Stream) bool { return s.Dir == path.Join(dir, name) } // created while recovery was held back
-		if strings.HasPrefix(name, layout.ImportingPrefix) || acc.anyStream(made) {
+		if strings.HasPrefix(name, layout.ImportingPrefix) || acc.anyStream(made) || acc.isRestoringInto(path.Join(dir, name)) {
 			continue
 		}
 		if err := acc.recoverDir(path.Join(dir, name)); err != nil {
@@ -89,10 +89,10 @@ func (acc *account) recoverDir(dir string) error {
 }
 
 // hasLeft reports whether a stream is known to be deleted, or to be on other servers only. An empty directory
-// of its name is then the end of a removal that a crash has interrupted. change is held.
+// of its name is then the end of a removal that a crash has interrupted.
 func (acc *account) hasLeft(name string) bool {
 	a := acc.assignment(name)
-	return !acc.restoring[name] && (a.IsDeleted() || a.IsLive() && !slices.Contains(a.Members, acc.engine.opts.ServerName))
+	return a.IsDeleted() || a.IsLive() && !slices.Contains(a.Members, acc.engine.opts.ServerName)
 }
 
 // reopenStream is recoverStream on a server that already serves: the stream's mirror or sources resume

@@ -39,3 +39,21 @@ func TestRestoreKeepsNobodyWaiting(t *testing.T) {
 		}
 	}
 }
+
+// A new server of a cluster recovers its directories once it has joined the meta group, and may be restoring a
+// stream by then. That directory is no remains of a crash. [J-121]
+func TestRecoverySparesARunningRestore(t *testing.T) {
+	disk := vfs.NewMem()
+	b := startBench(t, disk, nil)
+	to, err := b.beginRestore(streamConfig{"name": "S"})
+	must(t, err)
+	data := backupContents{consumers: []map[string]any{consumerOf("C")}}.entries(t)
+	_, err = b.request(to, "", data[:1]).ack()
+	must(t, err)
+	for _, acc := range b.engine.accountList() {
+		acc.change.Lock()
+		acc.recoverStreams()
+		acc.change.Unlock()
+	}
+	must(t, b.upload(to, data[1:]))
+}

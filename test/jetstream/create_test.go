@@ -178,17 +178,10 @@ func TestRestoreIsOvertakenAtTheLimit(t *testing.T) {
 	s.create(jetstream.StreamConfig{Name: "S"}, 1)
 	about, chunks := backup(t, nc, "S")
 	check(t, js.DeleteStream(t.Context(), "S"))
-	var to struct {
-		Subject string `json:"deliver_subject"`
-	}
-	request := must[[]byte](t)(json.Marshal(about))
-	check(t, json.Unmarshal(must[*nats.Msg](t)(nc.Request(api.Prefix+"STREAM.RESTORE.S", request, timeout)).Data, &to))
-	for _, chunk := range chunks {
-		must[*nats.Msg](t)(nc.Request(to.Subject, chunk, timeout))
-	}
+	to := upload(t, nc, about, chunks)
 	// Other needs have the stream placed afresh, on the server without the restore.
 	s.create(jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage}, 0)
-	if m := must[*nats.Msg](t)(nc.Request(to.Subject, nil, timeout)); !strings.Contains(string(m.Data), "10130") {
+	if m := must[*nats.Msg](t)(nc.Request(to, nil, timeout)); !strings.Contains(string(m.Data), "10130") {
 		t.Errorf("the restore ends with %s", m.Data)
 	}
 }
@@ -217,4 +210,117 @@ func TestRestartKeepsTheCommittedConfiguration(t *testing.T) {
 	if got := must[*jetstream.StreamInfo](t)(s.describe(s.clients[0], "S")).Config.Description; got != "committed" {
 		t.Errorf("the description is %q", got)
 	}
+}
+
+// One of the two servers of a new stream has stopped responding, which is not known yet. The refusal is
+// temporary, and the next attempt is placed on the others. [JC-30]
+func TestCreateIsPlacedOnASilentServer(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.leadMeta(outsider)
+	c.hold(1) // N1 and N2 are the first by name, and are chosen
+	config := jetstream.StreamConfig{Name: "S", Replicas: 2, Placement: onReplicas}
+	if a := c.sendCreate(config)(); a.code() != 10008 {
+		t.Fatalf("the create gets %+v", a.Error)
+	}
+	retry(t, "the stream is created", func(ctx context.Context) error {
+		_, err := c.admin.CreateStream(ctx, config)
+		return err
+	})
+	put(t, c.admin.Conn(), "S", "stored")
+}
+
+// A create of an existing stream is delayed on its way to the stream's server, and arrives after the stream's
+// deletion. It does not bring the stream back. [JC-30]
+func TestRepeatedCreateIsOvertakenByADeletion(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.leadMeta(outsider)
+	config := jetstream.StreamConfig{Name: "S", Placement: onReplicas}
+	if a := c.sendCreate(config)(); a.Error != nil || a.Cluster.Leader != "N1" { // the first by name
+		t.Fatalf("the create gets %+v on %+v", a.Error, a.Cluster)
+	}
+	put(t, c.connect(0).Conn(), "S", "stored")
+	c.hold(0)
+	repeated := c.sendCreate(config)
+	retry(t, "the stream is deleted", func(ctx context.Context) error { return deleteIfExists(ctx, c.admin, "S") })
+	c.cables[[2]int{1, 0}].Release()
+	c.leadMeta(1)
+	harness.Until(t, "N1 has removed the stream", func() bool { return c.lastSeqOn(0, "S") == 0 })
+	c.release()
+	if a := repeated(); a.code() != 10008 {
+		t.Errorf("the delayed create gets %+v", a.Error)
+	}
+}
+
+// A server returns under a new name, so its stream is offline at first. That was deleted meanwhile, and a create
+// of its name waits for the removal. [JC-37] [JC-49]
+func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	config := jetstream.StreamConfig{Name: "S", Placement: &jetstream.Placement{Tags: []string{"first"}}}
+	s.stop(0)
+	s.servers[0] = harness.StartEmbedded(t, s.configAs(0, "N1")+"server_tags: [first]")
+	retry(t, "the stream is created", func(ctx context.Context) error {
+		_, err := s.clients[1].CreateStream(ctx, config)
+		return err
+	})
+	s.servers[0].Stop(t)
+	retry(t, "the stream is deleted", func(ctx context.Context) error { return deleteIfExists(ctx, s.clients[1], "S") })
+	obstacle := filepath.Join(s.streamDir(0, "S"), layout.DeletedFile+".meta") // delays the removal
+	check(t, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
+	s.servers[0] = harness.StartEmbedded(t, s.configAs(0, "renamed")+"server_tags: [first]")
+	s.awaitLog(0, "files of a deleted stream are still here")
+	var a *apiResponse
+	harness.Within(t, 2*timeout, "the stream is placed", func() bool {
+		a = s.call(s.conns[1], "STREAM.CREATE.S", string(must[[]byte](t)(json.Marshal(config))))
+		return a.code() != 10005
+	})
+	if a.code() != 10008 {
+		t.Errorf("the create gets %+v", a.Error)
+	}
+}
+
+// deleteIfExists deletes a stream, unless an earlier attempt has.
+func deleteIfExists(ctx context.Context, js jetstream.JetStream, name string) error {
+	if err := js.DeleteStream(ctx, name); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		return err
+	}
+	return nil
+}
+
+// The meta group loses its majority during the upload of a restore. The refusal has the code that clients retry.
+// [J-121]
+func TestRestoreEndsWithoutAMetaLeader(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 2, 0)
+	nc := s.conns[0]
+	s.create(jetstream.StreamConfig{Name: "S"}, 1)
+	about, chunks := backup(t, nc, "S")
+	check(t, s.clients[0].DeleteStream(t.Context(), "S"))
+	to := upload(t, nc, about, chunks)
+	other := 1
+	if _, err := os.Stat(s.streamDir(0, "S")); err != nil {
+		other = 0
+	}
+	nc = s.conns[1-other]
+	s.stop(other)
+	var a apiResponse
+	if check(t, json.Unmarshal(must[*nats.Msg](t)(nc.Request(to, nil, timeout)).Data, &a)); a.code() != 10008 {
+		t.Errorf("the restore ends with %+v", a.Error)
+	}
+}
+
+// upload begins the restore of a stream S and sends the chunks. An empty request to the returned subject ends it.
+func upload(t *testing.T, nc *nats.Conn, about archived, chunks [][]byte) string {
+	t.Helper()
+	var to struct {
+		Subject string `json:"deliver_subject"`
+	}
+	request := must[[]byte](t)(json.Marshal(about))
+	check(t, json.Unmarshal(must[*nats.Msg](t)(nc.Request(api.Prefix+"STREAM.RESTORE.S", request, timeout)).Data, &to))
+	for _, chunk := range chunks {
+		must[*nats.Msg](t)(nc.Request(to.Subject, chunk, timeout))
+	}
+	return to.Subject
 }
