@@ -160,7 +160,7 @@ func (node *Node) recordMembers(present Memberships) {
 	if len(records) == 0 {
 		return
 	}
-	node.waiting = append(node.waiting, change{result: make(chan error, 1), do: func(sm *meta.StateMachine) error {
+	node.waiting = append(node.waiting, &change{result: make(chan error, 1), do: func(sm *meta.StateMachine) error {
 		for _, r := range records {
 			if r.RenamedTo != "" {
 				node.opt.Log.Noticef("JetStream cluster: server %q has the store of %q, and takes its place", r.RenamedTo, r.Server)

@@ -75,7 +75,7 @@ type Node struct {
 	waitedFor     int             // likewise, while this server is not in the meta group
 	sinceSync     int             // seconds since the meta store was synced
 	otherSize     map[string]bool // servers that expect another size
-	waiting       []change
+	waiting       []*change
 	stale         bool // state must be rebuilt
 	closing       bool // the store of a meta group that this server has left is still open
 
@@ -372,7 +372,7 @@ func (node *Node) State() *State { return node.state.Load() }
 // Change calls f to change the meta group's state, and returns when the change is committed. This server must
 // be the meta leader. f must change nothing if it returns an error, and must not block.
 func (node *Node) Change(f func(sm *meta.StateMachine) error) error {
-	c := change{do: f, result: make(chan error, 1)}
+	c := &change{do: f, result: make(chan error, 1)}
 	if err := node.driver.call(func() { node.waiting = append(node.waiting, c); node.proposeWaiting() }); err != nil {
 		return err
 	}
@@ -395,10 +395,10 @@ func (node *Node) TransferLeadership(server string) error {
 	return cmp.Or(ended, err)
 }
 
-// proposeWaiting proposes the waiting changes that have not been proposed yet.
+// proposeWaiting proposes the waiting changes that have not been proposed yet. The group may call
+// finishChanges during a proposal, which removes changes from node.waiting, even the one that is proposed.
 func (node *Node) proposeWaiting() {
-	for i := 0; i < len(node.waiting); i++ {
-		c := &node.waiting[i]
+	for _, c := range slices.Clone(node.waiting) {
 		if c.index != 0 {
 			continue
 		}
@@ -409,10 +409,9 @@ func (node *Node) proposeWaiting() {
 		if errors.Is(err, raft.ErrTooManyUncommitted) {
 			return // until others are committed
 		}
-		if err != nil || c.index == 0 {
+		if i := slices.Index(node.waiting, c); i >= 0 && (err != nil || c.index == 0) {
 			c.result <- err
 			node.waiting = slices.Delete(node.waiting, i, i+1)
-			i--
 		}
 	}
 }
@@ -437,7 +436,7 @@ func (node *Node) proposeOne(c *change) error {
 
 // finishChanges sends err to the callers that wait for changes up to an index.
 func (node *Node) finishChanges(index uint64, err error) {
-	node.waiting = slices.DeleteFunc(node.waiting, func(c change) bool {
+	node.waiting = slices.DeleteFunc(node.waiting, func(c *change) bool {
 		if c.index == 0 || c.index > index {
 			return false
 		}

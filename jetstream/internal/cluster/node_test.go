@@ -428,3 +428,25 @@ func TestOwnEventsAreNotLost(t *testing.T) {
 		n.stop("N1")
 	})
 }
+
+// The group may report an earlier change as committed in the middle of a proposal. Each change is still made
+// once, and gets its own result.
+func TestChangeFinishesDuringAProposal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 1)
+		n.start("A")
+		defer n.stop("A")
+		time.Sleep(10 * time.Second)
+		node, calls := n.nodes["A"], 0
+		earlier := make(chan error, 1)
+		n.check(node.Call(func() { node.waiting = append(node.waiting, &change{index: 1, result: earlier}) }))
+		n.check(node.Change(func(sm *meta.StateMachine) error {
+			calls++
+			node.finishChanges(1, nil)
+			return sm.Put(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1"})
+		}))
+		if calls != 1 || len(earlier) != 1 {
+			t.Errorf("the change was made %d times, and the earlier one has %d results", calls, len(earlier))
+		}
+	})
+}
