@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -33,7 +34,8 @@ func (d *Dedupe) Admit(reply, scope string, again bool) bool {
 	if now := time.Now(); now.Sub(d.rotated) > dedupeWindow {
 		d.rotated, d.before, d.now = now, d.now, make(map[requestKey]struct{})
 	}
-	k := requestKey{reply, scope}
+	// The copy that a gateway has delivered may have a prefix which a forwarded one lacks.
+	k := requestKey{string(core.PlainReply([]byte(reply))), scope}
 	_, now := d.now[k]
 	_, before := d.before[k]
 	d.now[k] = struct{}{}

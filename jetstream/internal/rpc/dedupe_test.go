@@ -24,3 +24,11 @@ func TestRequestsAreAdmittedOnce(t *testing.T) {
 		}
 	}
 }
+
+// A request may arrive through a gateway, and again from the server in the other cluster that has held it.
+func TestDedupeIgnoresGatewayPrefix(t *testing.T) {
+	var d Dedupe
+	if !d.Admit("_GR_.CCCCCC.SSSSSS._R_.abc.1", "S", false) || d.Admit("_R_.abc.1", "S", true) {
+		t.Error("the request is not admitted exactly once")
+	}
+}
