@@ -121,6 +121,7 @@ func TestReplaceAServer(t *testing.T) {
 
 // Two of three servers are lost, and the third is rescued. Stream info names the lost ones as offline: the nats
 // command refuses to remove a peer from a stream without replicas. One removal gives both replicas to new servers.
+// The meta group lists them too, until they are removed from the cluster.
 func TestReplaceServersAfterARescue(t *testing.T) {
 	t.Parallel()
 	binary := harness.Binary(t)
@@ -134,7 +135,7 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
-		if c := s.call(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeMeta(0).Leader != "N1" || len(s.describeMeta(0).Replicas) > 0 {
+		if c := s.call(s.conns[0], "STREAM.INFO.S", "").Cluster; c == nil || c.Leader != "N1" || s.describeMeta(0).Leader != "N1" || s.describeMeta(0).Size > 1 {
 			return errors.New(string(out))
 		}
 		return nil
@@ -157,6 +158,15 @@ func TestReplaceServersAfterARescue(t *testing.T) {
 	s.awaitMetaSize(3)
 	s.expectCode(s.conns[0], "STREAM.PEER.REMOVE.S", `{"peer":"N2"}`, 0)
 	s.awaitPeers("S", 3, "N2", "N3")
+	for lost := 1; lost <= 2; lost++ {
+		s.await("the lost server in the meta group", func() error {
+			if list := s.describeMeta(0); len(list.Replicas) != 5-lost {
+				return fmt.Errorf("it is %+v", list)
+			}
+			return nil
+		})
+		s.expectCode(s.system(0), "SERVER.REMOVE", peerRequest(lost), 0)
+	}
 	s.stop(0)
 	s.expectMessages("S", 2)
 }
